@@ -213,13 +213,8 @@ impl Backup {
             return refuse(BackupRefusal::FileExists(self.flag(), path.to_owned()));
         }
         self.check_terminal()?;
-        if self.medium != Medium::Etcd || values.is_empty() {
-            return Ok(());
-        }
-        let growth = growth_by(values.iter().copied()) + other_growth;
-        let Some(estimate) = space_for_saving(pair).await?.estimate_unless_negligible(growth).await else {
-            return Ok(());
-        };
+        let growth = if values.is_empty() { 0 } else { growth_by(values.iter().copied()) + other_growth };
+        let Some(estimate) = self.estimate_space(pair, growth).await? else { return Ok(()) };
         // A user without the root role may not read the size. The limits for all saved values apply then.
         let is_limited = estimate.database.is_some() || !exceeds_limits(values.iter().copied());
         let fits = is_limited && estimate.check().is_ok();

@@ -6,12 +6,11 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::waiting::volume_of;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, header};
 use etcd_sync_model::recovery::object::key_value;
-use etcd_sync_pair::cluster::read::get_existing;
+use etcd_sync_pair::cluster::read::{Scan, get_existing};
 use futures_util::TryStreamExt;
 
 use super::plan::{Candidate, PrimaryFacts, WriteBackPlan};
@@ -47,22 +46,18 @@ impl ObjectReader<'_> {
         let keyring = &encryption.keyring;
         let mut facts = PrimaryFacts::default();
         if plan.planned().any(|item| item.has_owners()) {
-            for range in scope.ranges_below(CRDS) {
-                let learn =
-                    |kv: KeyValue| keyring.decrypt(&kv.key, &kv.value).iter().for_each(|crd| facts.kinds.learn(crd));
-                read_values(etcd, encryption, range, usize::MAX, learn).await?;
-            }
+            let learn =
+                |kv: KeyValue| keyring.decrypt(&kv.key, &kv.value).iter().for_each(|crd| facts.kinds.learn(crd));
+            read_values(etcd, encryption, scope.ranges_below(CRDS), usize::MAX, learn).await?;
         }
         facts.objects = self.read_keys(plan.needed_keys(scope, keyring, &facts.kinds)).await?;
-        for range in plan.claims_of_terminating_namespaces(scope, keyring, &facts) {
-            let volume = |claim: KeyValue| volume_of(scope, &claim.key, &header(keyring, &claim)?);
-            read_values(etcd, encryption, range, usize::MAX, |claim| facts.released_volumes.extend(volume(claim)))
-                .await?;
-        }
+        let claims = plan.claims_of_terminating_namespaces(scope, keyring, &facts);
+        let volume = |claim: KeyValue| volume_of(scope, &claim.key, &header(keyring, &claim)?);
+        facts.released_volumes = Scan::objects(etcd, encryption, claims, VALUES_PAGE).filter_map(volume).await?;
         facts.objects.extend(self.read_keys(facts.released_volumes.iter().cloned().collect()).await?);
         for (range, is_whole) in plan.needed_ranges(scope) {
             let limit = if is_whole { usize::MAX } else { SAMPLE_VALUES };
-            read_values(etcd, encryption, range, limit, |kv| facts.samples.push(kv)).await?;
+            read_values(etcd, encryption, vec![range], limit, |kv| facts.samples.push(kv)).await?;
         }
         Ok(facts)
     }
@@ -74,20 +69,19 @@ impl ObjectReader<'_> {
     }
 }
 
-/// Passes on the values of a range with their data keys unwrapped, until a page reaches `limit`.
+/// Passes on the values of ranges with their data keys unwrapped, until a page reaches `limit`.
 pub async fn read_values(
     etcd: &Etcd,
     encryption: &Encryption,
-    range: KeyRange,
+    ranges: Vec<KeyRange>,
     limit: usize,
     mut each: impl FnMut(KeyValue),
 ) -> Result<(), Error> {
-    let mut pages = etcd.pages(ReadRange { range, limit: VALUES_PAGE, keys_only: false, revision: 0 });
+    let mut scan = Scan::objects(etcd, encryption, ranges, VALUES_PAGE);
     let mut read = 0;
     while read < limit
-        && let Some(page) = pages.next().await?
+        && let Some(page) = scan.next().await?
     {
-        encryption.unwrap_keys(&page.kvs).await;
         read += page.kvs.len();
         page.kvs.into_iter().for_each(&mut each);
     }

@@ -96,8 +96,5 @@ pub async fn resolve_kinds(
     }
     let mut learn = |crd: KeyValue| selection.learn_kind(&encryption.keyring, &crd);
     earlier.into_iter().filter(|kv| is_crd(scope, &kv.key)).for_each(&mut learn);
-    for range in scope.ranges_below(CRDS) {
-        read_values(etcd, encryption, range, usize::MAX, &mut learn).await?;
-    }
-    Ok(())
+    read_values(etcd, encryption, scope.ranges_below(CRDS), usize::MAX, learn).await
 }

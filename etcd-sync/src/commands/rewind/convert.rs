@@ -127,7 +127,7 @@ impl<'a> Converter<'a> {
                 }
             };
             let range = KeyRange::prefix(&[prefix.as_bytes(), directory, b"/"].concat());
-            read_values(self.etcd, self.live, range, SEARCHED_VALUES, keep_newest).await?;
+            read_values(self.etcd, self.live, vec![range], SEARCHED_VALUES, keep_newest).await?;
         }
         Ok(newest)
     }

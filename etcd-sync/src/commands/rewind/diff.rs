@@ -9,9 +9,9 @@ use common_etcd::Etcd;
 use common_text::{count, escape, wrap};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::content::{Kinds, is_filtered};
 use etcd_sync_core::scope::{Decision, Reason};
+use etcd_sync_pair::cluster::read::Scan;
 use futures_util::TryStreamExt;
 use serde::Serialize;
 use serde_json::Value;
@@ -98,14 +98,11 @@ async fn created_keys(etcd: &Etcd, values: &EarlierValues, earlier: &[&Bytes]) -
         [] => scope.ranges_below(""),
         prefixes => prefixes.iter().map(|prefix| KeyRange::prefix(prefix)).collect(),
     };
-    let mut created = BTreeSet::new();
-    for range in ranges {
-        let mut pages = etcd.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: 0 });
-        while let Some(page) = pages.next().await? {
-            let selected = page.kvs.iter().filter(|kv| selection.matches(scope, &kv.key) && is_compared(values, kv));
-            created.extend(selected.filter(|kv| earlier.binary_search(&&kv.key).is_err()).map(|kv| printable(&kv.key)));
-        }
-    }
+    let is_created = |kv: &KeyValue| {
+        selection.matches(scope, &kv.key) && is_compared(values, kv) && earlier.binary_search(&&kv.key).is_err()
+    };
+    let scan = Scan::keys(etcd, ranges, KEYS_PAGE);
+    let created: BTreeSet<String> = scan.filter_map(|kv| is_created(&kv).then(|| printable(&kv.key))).await?;
     Ok(Vec::from_iter(created))
 }
 

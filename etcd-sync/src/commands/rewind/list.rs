@@ -26,13 +26,19 @@ use crate::output::{CommandReport, refuse, to_json};
 use crate::write_back::source::resolve_kinds;
 use crate::write_back::{Selection, undo_log};
 
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct ListReport {
-    link: String,
+    /// The first sentence of the text.
+    #[serde(skip)]
+    title: String,
+    #[serde(flatten)]
     listing: Listing,
-    reach: Reach,
+    rewind: Reach,
     /// The primary's last revision that the standby has applied.
-    latest: PrimaryRevision,
-    record: ClusterSnapshot,
+    latest_revision: PrimaryRevision,
+    paused: Option<Condition>,
+    paused_kinds: Paused,
     /// The changes that the listing cannot see.
     notes: Vec<String>,
 }
@@ -67,15 +73,12 @@ pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListRepor
     if listing.changes.is_empty() && !selection.kinds.is_empty() {
         notes.push(format!("If you expect changes, check the spelling of --kind {}.", selection.kinds.join(",")));
     }
-    let latest = newest.history.last().log.latest;
-    Ok(ListReport {
-        link: config.link.clone(),
-        listing,
-        reach: newest.reach.clone(),
-        latest,
-        record: newest.record.clone(),
-        notes,
-    })
+    let latest_revision = newest.history.last().log.latest;
+    let reach = &newest.reach;
+    let title = format!("Pair {} has applied revision {latest_revision}. Its undo log goes {reach}.", config.link);
+    let ClusterSnapshot { condition: paused, paused_kinds, .. } = newest.record.clone();
+    let rewind = Reach { paused_kinds: paused_kinds.resources(), ..reach.clone() };
+    Ok(ListReport { title, listing, rewind, latest_revision, paused, paused_kinds, notes })
 }
 
 /// The deleted CRDs and Helm's records, whose contents the listing needs.
@@ -115,34 +118,12 @@ fn unapplied_notes(record: &ClusterSnapshot) -> Vec<String> {
 
 impl CommandReport for ListReport {
     fn text(&self) -> String {
-        let ListReport { link, listing, reach, latest, notes, .. } = self;
-        let mut text = paragraph(&format!("Pair {link} has applied revision {latest}. Its undo log goes {reach}."));
-        text.extend(notes.iter().map(|note| labelled("NOTE: ", note)));
-        format!("{text}\n{}", listing.text())
+        let mut text = paragraph(&self.title);
+        text.extend(self.notes.iter().map(|note| labelled("NOTE: ", note)));
+        format!("{text}\n{}", self.listing.text())
     }
 
     fn json(&self) -> Value {
-        let ClusterSnapshot { condition, paused_kinds, .. } = &self.record;
-        to_json(ListJson {
-            listing: &self.listing,
-            rewind: Reach { paused_kinds: paused_kinds.resources(), ..self.reach.clone() },
-            latest_revision: self.latest,
-            paused: condition,
-            paused_kinds,
-            notes: &self.notes,
-        })
+        to_json(self)
     }
-}
-
-/// The JSON document of `rewind list`.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ListJson<'a> {
-    #[serde(flatten)]
-    listing: &'a Listing,
-    rewind: Reach,
-    latest_revision: PrimaryRevision,
-    paused: &'a Option<Condition>,
-    paused_kinds: &'a Paused,
-    notes: &'a [String],
 }

@@ -10,17 +10,21 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::flags::ListArgs;
-use super::plan::inventory::{Inventory, InventoryJson};
-use super::snapshot::{OpenSnapshot, Request};
+use super::plan::inventory::Inventory;
+use super::snapshot::OpenSnapshot;
 use crate::output::text::{labelled, paragraph, section};
 use crate::output::{CommandOutcome, CommandReport, Ending, to_json};
 use crate::write_back::source::SnapshotFacts;
 
+#[derive(Serialize)]
 struct SnapshotReport {
-    facts: SnapshotFacts,
+    #[serde(flatten)]
     inventory: Inventory,
+    #[serde(rename = "snapshot")]
+    facts: SnapshotFacts,
     deleted: Vec<DeletedKey>,
     notes: Vec<String>,
+    #[serde(skip)]
     limit: usize,
 }
 
@@ -33,22 +37,17 @@ struct DeletedKey {
 }
 
 pub(super) async fn run(config: &Config, file: &Path, options: &ListArgs) -> Result<Ending> {
-    let request = Request { path: file, to: None, options: &options.snapshot, selection: (&options.selection).into() };
-    let snapshot = OpenSnapshot::open(config, &config.encryption()?, request).await?.context(
+    let live = config.encryption()?;
+    let snapshot = OpenSnapshot::open(config, &live, file, None, &options.snapshot, &options.selection).await?.context(
         "--from needs a regular file with an etcd snapshot, as `etcdctl snapshot save` writes it. For saved values, use \
          `etcd-sync rewind show`",
     )?;
-    let mut inventory = Inventory::default();
-    for key in snapshot.selected()?.keys() {
-        inventory.add(&snapshot.scope, key);
-    }
+    let inventory = Inventory::new(&snapshot.scope, snapshot.selected()?.keys().map(|key| &key[..]));
     let deleted = deleted_keys(&snapshot).await?;
     let mut notes = snapshot.facts.notes();
     notes.extend(options.since.as_ref().map(|_| "--since has no effect on a snapshot.".to_owned()));
-    Ok(Ending::new(
-        SnapshotReport { facts: snapshot.facts, inventory, deleted, notes, limit: options.limit },
-        Ok(CommandOutcome::Success),
-    ))
+    let report = SnapshotReport { facts: snapshot.facts, inventory, deleted, notes, limit: options.limit };
+    Ok(Ending::new(report, Ok(CommandOutcome::Success)))
 }
 
 /// The selected keys that a restore at an earlier revision can bring back. The last deletion comes first.
@@ -91,21 +90,6 @@ impl CommandReport for SnapshotReport {
     }
 
     fn json(&self) -> Value {
-        to_json(SnapshotJson {
-            inventory: self.inventory.json(),
-            snapshot: &self.facts,
-            deleted: &self.deleted,
-            notes: &self.notes,
-        })
+        to_json(self)
     }
-}
-
-/// The JSON document of `rewind list` for a snapshot.
-#[derive(Serialize)]
-struct SnapshotJson<'a> {
-    #[serde(flatten)]
-    inventory: InventoryJson<'a>,
-    snapshot: &'a SnapshotFacts,
-    deleted: &'a [DeletedKey],
-    notes: &'a [String],
 }

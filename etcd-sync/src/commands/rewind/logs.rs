@@ -10,10 +10,10 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::snapshot::read_snapshot;
-use etcd_sync_pair::undo_log::{AllSpans, LogError, LongHistory, load_all};
+use etcd_sync_pair::undo_log::{AllSpans, LogError, load_all};
 use etcd_sync_undo_log::{Ending, History, Moment, Reach, Target, Unreachable};
-use tokio::time::timeout;
 
 use super::flags::HistoryArgs;
 use crate::output::refuse;
@@ -59,11 +59,9 @@ impl Logs {
         if let Some(second) = second
             && (!is_standby(&logs.record) || read_snapshot(first, &keys).await?.rejoin.exists())
         {
-            match timeout(ANSWER_TIMEOUT, second.identity()).await {
-                Ok(Ok(_)) => logs.add(read_one(config, second, args).await?),
-                Ok(Err(_)) | Err(_) => {
-                    logs.notes.push("The other cluster does not answer, so its undo log is not included.".to_owned());
-                }
+            match read_within(ANSWER_TIMEOUT, second.identity()).await {
+                Ok(_) => logs.add(read_one(config, second, args).await?),
+                Err(_) => logs.notes.push("The other cluster does not answer, so its undo log is not included.".into()),
             }
         }
         logs.histories.sort_by_key(|stored| (stored.is_current(), stored.history.last().log.earliest.at_ms));
@@ -87,11 +85,8 @@ impl Logs {
     }
 
     pub(super) fn earliest(&self) -> Moment {
-        self.histories
-            .iter()
-            .map(|stored| stored.history.earliest())
-            .min_by_key(|moment| moment.at_ms)
-            .unwrap_or_default()
+        let starts = self.histories.iter().map(|stored| stored.history.earliest());
+        starts.min_by_key(|moment| moment.at_ms).unwrap_or_default()
     }
 
     /// Converts the operator's words, and finds the history that they refer to.
@@ -158,8 +153,7 @@ pub(super) fn is_standby(record: &ClusterSnapshot) -> bool {
 }
 
 async fn read_one(config: &Config, etcd: &Etcd, args: HistoryArgs) -> Result<AllSpans> {
-    let long_history = if args.accept_long_history { LongHistory::Read } else { LongHistory::Skip };
-    match Box::pin(load_all(etcd, &StateKeys::new(&config.link), &config.scope, long_history)).await {
+    match Box::pin(load_all(etcd, &StateKeys::new(&config.link), &config.scope, args.accept_long_history)).await {
         Err(error @ LogError::Damaged(_)) => refuse(error),
         read => read.context("the undo log cannot be read"),
     }

@@ -6,6 +6,7 @@ use anyhow::Result;
 use common_text::{count, escape};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_model::recovery::object::is_container;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -16,8 +17,12 @@ use crate::output::text::labelled;
 use crate::output::{CommandOutcome, CommandReport, Ending, remark, show, to_json};
 use crate::write_back::destination::Target;
 
-/// The JSON document. YAML is printed object by object instead.
+/// The JSON document, which kubectl reads as a list. YAML is printed object by object instead.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct ShowReport {
+    api_version: &'static str,
+    kind: &'static str,
     items: Vec<Value>,
     notes: Vec<String>,
 }
@@ -31,9 +36,10 @@ pub(super) async fn run(config: &Config, ShowArgs { view, export }: &ShowArgs) -
     let values = EarlierValues::read(config, target.as_ref(), options).await?;
     let viewer = values.viewer(options);
     let mut keys = values.keys();
-    keys.sort_by_key(|key| !viewer.comes_first(key));
+    // kubectl must create Namespaces and CRDs before other objects.
+    keys.sort_by_key(|key| !is_container(&values.scope, key));
 
-    let mut report = ShowReport { items: Vec::new(), notes: values.notes.clone() };
+    let mut report = ShowReport { api_version: "v1", kind: "List", items: Vec::new(), notes: values.notes.clone() };
     let mut is_complete = !values.is_incomplete;
     // The first key and the number of keys, for each reason.
     let mut omissions: BTreeMap<String, (String, u64)> = BTreeMap::new();
@@ -79,16 +85,6 @@ impl CommandReport for ShowReport {
     }
 
     fn json(&self) -> Value {
-        to_json(ListJson { api_version: "v1", kind: "List", items: &self.items, notes: &self.notes })
+        to_json(self)
     }
-}
-
-/// The JSON document of `rewind show`, which kubectl reads as a list.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ListJson<'a> {
-    api_version: &'a str,
-    kind: &'a str,
-    items: &'a [Value],
-    notes: &'a [String],
 }

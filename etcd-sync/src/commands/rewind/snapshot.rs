@@ -18,6 +18,7 @@ use etcd_sync_model::recovery::object::{self, is_crd};
 use etcd_sync_snapshot::file::{Checksum, Index, Location, Snapshot};
 
 use super::flags::{SnapshotArgs, SourceArgs};
+use crate::commands::restore::flags::SelectionArgs;
 use crate::output::refuse;
 use crate::write_back::Selection;
 use crate::write_back::destination::Target;
@@ -45,26 +46,23 @@ pub(super) struct OpenSnapshot {
     pub encryption: Encryption,
 }
 
-/// The flags that name a snapshot and the objects in it.
-pub(super) struct Request<'a> {
-    pub path: &'a Path,
-    pub to: Option<&'a When>,
-    pub options: &'a SnapshotArgs,
-    pub selection: Selection,
-}
-
 impl OpenSnapshot {
     /// Returns `None` if the source is no snapshot. `live` has the keys of `--encryption-config`.
     pub(super) async fn of_source(config: &Config, live: &Encryption, source: &SourceArgs) -> Result<Option<Self>> {
         let Some(path) = source.file() else { return Ok(None) };
-        let selection = Selection::from(&source.selection);
-        OpenSnapshot::open(config, live, Request { path, to: source.to.as_ref(), options: &source.snapshot, selection })
-            .await
+        OpenSnapshot::open(config, live, path, source.to.as_ref(), &source.snapshot, &source.selection).await
     }
 
     /// Returns `None` if the file is no snapshot.
-    pub(super) async fn open(config: &Config, live: &Encryption, request: Request<'_>) -> Result<Option<Self>> {
-        let Request { path, to, options, selection } = request;
+    pub(super) async fn open(
+        config: &Config,
+        live: &Encryption,
+        path: &Path,
+        to: Option<&When>,
+        options: &SnapshotArgs,
+        selection: &SelectionArgs,
+    ) -> Result<Option<Self>> {
+        let selection = Selection::from(selection);
         let unreadable = || format!("cannot read {}", display_name(path));
         let file = Snapshot::open(path, options.skip_hash_check).with_context(unreadable)?;
         let Some(mut file) = file else { return Ok(None) };

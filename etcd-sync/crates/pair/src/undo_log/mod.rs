@@ -22,7 +22,7 @@ pub use self::foreign::{ForeignChanges, ForeignWatch};
 pub use self::history::{first_readable, is_compacted, recorder_at};
 pub use self::promoted::{UNSTORED_REVISIONS_MAX, expire_after_window};
 pub use self::read::{LoadedLog, LogPart, load, reach};
-pub use self::spans::{AllSpans, LongHistory, load_all};
+pub use self::spans::{AllSpans, load_all};
 pub(crate) use self::write::apply_all;
 pub use self::write::{NewSegment, clear, commit, delete_keys};
 

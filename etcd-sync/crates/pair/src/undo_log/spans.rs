@@ -29,25 +29,19 @@ pub struct AllSpans {
     pub reach: Reach,
 }
 
-/// The choice for changes that are only in a long history of a cluster that serves users. Reading it blocks their writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LongHistory {
-    /// The span ends with [`Ending::Unread`].
-    Skip,
-    Read,
-}
-
+/// Reading a long history of a cluster that serves users blocks their writes. So without `reads_long_history`, a span
+/// that needs it ends with [`Ending::Unread`].
 pub async fn load_all(
     etcd: &Etcd,
     keys: &StateKeys,
     scope: &Arc<Scope>,
-    long_history: LongHistory,
+    reads_long_history: bool,
 ) -> Result<AllSpans, LogError> {
     let deadline = Instant::now() + LEADER_WAIT;
     loop {
         let record = read_snapshot(etcd, keys).await?;
         let may_wait = Instant::now() < deadline;
-        let may_stall = record.role() == Role::Standby || long_history == LongHistory::Read;
+        let may_stall = record.role() == Role::Standby || reads_long_history;
         let reader = Reader { etcd, keys, log_keys: LogKeys::new(keys), scope, revision: record.revision, may_stall };
         match reader.read(may_wait && is_recording(&record)?).await {
             Ok(Some((parts, reach))) => return Ok(AllSpans { histories: History::split(parts), record, reach }),

@@ -8,50 +8,56 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::object;
 use serde::Serialize;
 
-#[derive(Default)]
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Inventory {
-    /// The number of objects by namespace and resource. The namespace is empty for cluster-scoped objects.
-    objects: BTreeMap<(String, String), u64>,
-    /// The number of other keys by their first directory.
-    plain: BTreeMap<String, u64>,
+    objects: Vec<Objects>,
+    plain_keys: Vec<PlainKeys>,
+}
+
+#[derive(Serialize)]
+struct Objects {
+    /// `None` for cluster-scoped objects.
+    namespace: Option<String>,
+    resource: String,
+    count: u64,
+}
+
+/// The other keys that have the same first directory.
+#[derive(Serialize)]
+struct PlainKeys {
+    prefix: String,
+    count: u64,
 }
 
 impl Inventory {
-    pub fn add(&mut self, scope: &Scope, key: &[u8]) {
-        let counter = match object::name(scope, key) {
-            Some(name) => {
-                let namespace = printable(name.namespace.unwrap_or_default().as_bytes());
-                self.objects.entry((namespace, printable(name.resource_name().as_bytes()))).or_default()
-            }
-            None => {
+    pub fn new<'a>(scope: &Scope, keys: impl Iterator<Item = &'a [u8]>) -> Inventory {
+        let mut objects = BTreeMap::new();
+        let mut plain = BTreeMap::new();
+        for key in keys {
+            if let Some(name) = object::name(scope, key) {
+                let namespace = name.namespace.filter(|it| !it.is_empty()).map(|it| printable(it.as_bytes()));
+                *objects.entry((namespace, printable(name.resource_name().as_bytes()))).or_insert(0) += 1;
+            } else {
                 let start = scope.split(key).map_or(1, |(prefix, _)| prefix.len());
                 let end = key.iter().skip(start).position(|byte| *byte == b'/').map_or(key.len(), |at| start + at + 1);
-                self.plain.entry(printable(&key[..end])).or_default()
+                *plain.entry(printable(&key[..end])).or_insert(0) += 1;
             }
-        };
-        *counter += 1;
+        }
+        let objects = objects.into_iter().map(|((namespace, resource), count)| Objects { namespace, resource, count });
+        let plain_keys = plain.into_iter().map(|(prefix, count)| PlainKeys { prefix, count });
+        Inventory { objects: objects.collect(), plain_keys: plain_keys.collect() }
     }
 
     /// Lists at most `limit` namespaces, each with all of its kinds, and at most `limit` prefixes.
     pub fn text(&self, limit: usize) -> String {
-        let objects = Vec::from_iter(self.objects.iter().map(|((namespace, resource), count)| {
-            let namespace = if namespace.is_empty() { "(cluster)" } else { namespace };
-            [namespace.to_owned(), resource.clone(), count.to_string()]
+        let objects = Vec::from_iter(self.objects.iter().map(|Objects { namespace, resource, count }| {
+            [namespace.as_deref().unwrap_or("(cluster)").to_owned(), resource.clone(), count.to_string()]
         }));
-        let plain = Vec::from_iter(self.plain.iter().map(|(prefix, count)| [prefix.clone(), count.to_string()]));
+        let plain = Vec::from_iter(self.plain_keys.iter().map(|row| [row.prefix.clone(), row.count.to_string()]));
         let tables =
             table(["NAMESPACE", "KIND", "OBJECTS"], &objects, limit) + &table(["PREFIX", "KEYS"], &plain, limit);
         if tables.is_empty() { "\nNo key matches.\n".to_owned() } else { tables }
-    }
-
-    pub fn json(&self) -> InventoryJson<'_> {
-        let objects = self.objects.iter().map(|((namespace, resource), count)| ObjectsJson {
-            namespace: Some(namespace).filter(|it| !it.is_empty()),
-            resource,
-            count: *count,
-        });
-        let plain = self.plain.iter().map(|(prefix, count)| PlainKeysJson { prefix, count: *count });
-        InventoryJson { objects: objects.collect::<Vec<_>>(), plain_keys: plain.collect::<Vec<_>>() }
     }
 }
 
@@ -66,25 +72,4 @@ fn table<const COLUMNS: usize>(header: [&str; COLUMNS], rows: &[[String; COLUMNS
         text += &format!("Not shown: {}. --limit 0 shows all.\n", count((rows.len() - shown) as u64, "row"));
     }
     text
-}
-
-/// An [`Inventory`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct InventoryJson<'a> {
-    objects: Vec<ObjectsJson<'a>>,
-    plain_keys: Vec<PlainKeysJson<'a>>,
-}
-
-#[derive(Serialize)]
-struct ObjectsJson<'a> {
-    namespace: Option<&'a String>,
-    resource: &'a str,
-    count: u64,
-}
-
-#[derive(Serialize)]
-struct PlainKeysJson<'a> {
-    prefix: &'a str,
-    count: u64,
 }

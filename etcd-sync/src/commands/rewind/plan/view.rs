@@ -104,11 +104,6 @@ impl Viewer<'_> {
         Some(Difference { earlier, live: Some(live), hidden_values_differ })
     }
 
-    /// Whether kubectl must create this object before others: it is a Namespace or a CRD.
-    pub fn comes_first(self, key: &[u8]) -> bool {
-        object::is_container(self.scope, key)
-    }
-
     fn document(self, kv: &KeyValue) -> Document {
         let Some(key) = object::name(self.scope, &kv.key) else {
             return Document { content: self.plain(kv), omission: None };
