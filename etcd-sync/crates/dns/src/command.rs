@@ -9,36 +9,21 @@ use common_runtime::shell;
 use super::error::DnsError;
 use crate::plan::{Records, Target};
 
-#[derive(Clone, Copy, Debug)]
-pub enum Action {
-    Set,
-    Remove,
-}
-
-impl Action {
-    fn name(self) -> &'static str {
-        match self {
-            Action::Set => "set",
-            Action::Remove => "remove",
-        }
-    }
-}
-
-/// Runs the command. Its arguments and environment are a public interface, described in the runbook.
+/// Runs the command for the action `set` or `remove`. Its arguments and environment are a public interface, described in the runbook.
 pub async fn run(
     text: &str,
     limit: Duration,
-    action: Action,
+    action: &str,
     target: &Target,
     old: Option<&Records>,
     run: &str,
 ) -> Result<(), DnsError> {
     let listed = |addresses: &BTreeSet<IpAddr>| addresses.iter().map(ToString::to_string).collect::<Vec<_>>();
     let joined = |addresses: &BTreeSet<IpAddr>| listed(addresses).join(",");
-    let mut args = vec![action.name().to_owned(), target.name.clone()];
+    let mut args = vec![action.to_owned(), target.name.clone()];
     args.extend(listed(&target.addresses));
     let variables = [
-        ("ETCD_SYNC_DNS_ACTION", action.name().to_owned()),
+        ("ETCD_SYNC_DNS_ACTION", action.to_owned()),
         ("ETCD_SYNC_DNS_NAME", target.name.clone()),
         ("ETCD_SYNC_DNS_ADDRESSES", joined(&target.addresses)),
         ("ETCD_SYNC_DNS_TTL", target.ttl_s.to_string()),

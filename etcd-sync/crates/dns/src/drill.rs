@@ -2,11 +2,10 @@
 
 use std::sync::OnceLock;
 
-use super::command::{self, Action};
 use super::error::DnsError;
 use super::servers::{Server, first_success};
-use super::{Dns, Updater};
-use crate::plan::{Answer, AnswerStatus, Family, Records, Target, is_in_zone, list, parents};
+use super::{Dns, command};
+use crate::plan::{Answer, AnswerStatus, DnsChange, Family, Records, Target, is_in_zone, list, parents};
 
 /// The reason why a drill must not create its name.
 #[derive(Debug, thiserror::Error)]
@@ -41,13 +40,13 @@ impl Dns {
     pub async fn check_unused(&self) -> Result<Records, UnusableName> {
         let name = &self.target.name;
         let servers = self.find_servers().await;
-        let now = match &self.updater {
-            Updater::Update(primary) => {
+        let now = match &self.primary {
+            Some(primary) => {
                 self.target.check_zone(&primary.zone).map_err(DnsError::from)?;
                 primary.check_closest_zone(name).await?;
                 primary.current_records(name).await?
             }
-            Updater::Command { .. } | Updater::Manual => {
+            None => {
                 let answers = self.query_zone(&servers).await;
                 // A record on any server counts.
                 let found = answers.iter().filter_map(Answer::records).min_by_key(|records| records.is_empty());
@@ -76,19 +75,19 @@ impl Dns {
 
     /// Whether `--dns-server` shows the name only to those who have the key.
     pub async fn is_only_in_view_of_key(&self) -> bool {
-        let Updater::Update(primary) = &self.updater else { return false };
+        let Some(primary) = &self.primary else { return false };
         let without_key = Server { key: None, ..primary.resolve().await };
         self.target.classify(&without_key.query_own(&self.target.name).await) == AnswerStatus::Old
     }
 
     /// Deletes the name. Fails if the records are managed by hand.
     pub async fn remove(&self) -> Result<(), DnsError> {
-        match &self.updater {
-            Updater::Update(primary) => primary.remove(&self.target).await,
-            Updater::Command { text, limit } => {
-                command::run(text, *limit, Action::Remove, &self.target, None, &self.run).await
+        match (&self.primary, &self.config.change) {
+            (Some(primary), _) => primary.remove(&self.target).await,
+            (None, DnsChange::Command { command, timeout }) => {
+                command::run(command, *timeout, "remove", &self.target, None, &self.run).await
             }
-            Updater::Manual => Err(DnsError::RemoveByHand { name: self.target.name.clone() }),
+            (None, _) => Err(DnsError::RemoveByHand { name: self.target.name.clone() }),
         }
     }
 }

@@ -9,6 +9,7 @@ use common_runtime::config::ConfigError;
 use common_runtime::flags::{address, duration, duration_or_never, host_port, non_empty_text};
 use etcd_sync_config::SOURCES;
 
+pub use crate::plan::DnsChange;
 use crate::plan::{self, NameServer, Target};
 
 const DEFAULT_TTL_S: u32 = 60;
@@ -163,23 +164,6 @@ impl DnsConfig {
             verify_timeout: args.dns_verify_timeout,
         })
     }
-}
-
-/// The method of changing the DNS records.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DnsChange {
-    /// By update messages (RFC 2136).
-    Update {
-        /// The zone's primary server.
-        server: NameServer,
-        zone: String,
-        /// The TSIG key that signs the updates.
-        key_file: Option<PathBuf>,
-    },
-    /// By `--dns-command`.
-    Command { command: String, timeout: Duration },
-    /// By the operator.
-    Manual,
 }
 
 fn name_server(text: &str) -> Result<NameServer, String> {

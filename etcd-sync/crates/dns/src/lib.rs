@@ -22,17 +22,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use self::command::Action;
 use self::key_file::read_key;
 use self::servers::Server;
 use self::update::Primary;
 use crate::flags::{DnsChange, DnsConfig};
-use crate::plan::{
-    Answer, Change, ChangeMethod, Family, Propagation, PropagationReport, Records, ServerKind, Target, is_in_zone,
-};
+use crate::plan::{Answer, Change, Family, Propagation, PropagationReport, Records, ServerKind, Target, is_in_zone};
 
 pub use self::error::{DnsError, QueryError};
-pub use self::switched::{Switched, SwitchedJson};
+pub use self::switched::Switched;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -42,19 +39,12 @@ pub struct Dns {
     target: Target,
     /// The value of `--domain`. In a drill, the target has another name.
     domain: String,
-    updater: Updater,
-    method: ChangeMethod,
+    /// Set with `--dns-server`.
+    primary: Option<Primary>,
     config: DnsConfig,
     run: String,
     /// Set once all servers were found.
     servers: OnceLock<Servers>,
-}
-
-#[derive(Clone, Debug)]
-enum Updater {
-    Update(Primary),
-    Command { text: String, limit: Duration },
-    Manual,
 }
 
 /// The servers that are queried. Neither list is empty: a server without an address stands in for a failed search.
@@ -68,28 +58,17 @@ impl Dns {
     /// Returns `None` if no domain is configured. Fails if the key file is unusable.
     pub fn new(config: &DnsConfig) -> Result<Option<Dns>, DnsError> {
         let Some(target) = config.target.clone() else { return Ok(None) };
-        let (updater, method) = match &config.change {
+        let primary = match &config.change {
             DnsChange::Update { server, zone, key_file } => {
                 let key = key_file.as_deref().map(read_key).transpose()?;
-                let method = ChangeMethod::Update {
-                    server: server.clone(),
-                    zone: zone.clone(),
-                    key: key.as_ref().map(|key| key.name.clone()),
-                    key_file: key_file.as_ref().map(|file| file.display().to_string()),
-                };
-                let apply_timeout = config.verify_timeout;
-                (Updater::Update(Primary { server: server.clone(), zone: zone.clone(), key, apply_timeout }), method)
+                Some(Primary { server: server.clone(), zone: zone.clone(), key, apply_timeout: config.verify_timeout })
             }
-            DnsChange::Command { command, timeout } => {
-                (Updater::Command { text: command.clone(), limit: *timeout }, ChangeMethod::Command(command.clone()))
-            }
-            DnsChange::Manual => (Updater::Manual, ChangeMethod::Manual),
+            DnsChange::Command { .. } | DnsChange::Manual => None,
         };
         Ok(Some(Dns {
             domain: target.name.clone(),
             target,
-            updater,
-            method,
+            primary,
             config: config.clone(),
             run: String::new(),
             servers: OnceLock::new(),
@@ -123,7 +102,7 @@ impl Dns {
 
     /// Whether the operator must change the records by hand.
     pub fn is_manual(&self) -> bool {
-        matches!(self.updater, Updater::Manual)
+        self.config.change == DnsChange::Manual
     }
 
     /// How long [`Dns::verify`] waits.
@@ -145,7 +124,7 @@ impl Dns {
     /// If the zone's servers disagree, it returns records that differ from the target. Resolvers are asked only if none
     /// of those servers answers.
     pub async fn current_records(&self) -> Result<Option<Records>, DnsError> {
-        if let Updater::Update(primary) = &self.updater {
+        if let Some(primary) = &self.primary {
             return Box::pin(primary.current_records(&self.target.name)).await.map(Some);
         }
         let servers = self.find_servers().await;
@@ -158,7 +137,8 @@ impl Dns {
     }
 
     pub fn describe<'a>(&'a self, now: Option<&'a Records>) -> Change<'a> {
-        Change { target: &self.target, method: &self.method, current: now }
+        let key = self.primary.as_ref().and_then(|primary| primary.key.as_ref()).map(|key| key.name.as_str());
+        Change { target: &self.target, method: &self.config.change, key, current: now }
     }
 
     /// Points the name at the target, unless it has those addresses already. After an error, the outcome may be unknown.
@@ -171,13 +151,13 @@ impl Dns {
 
     /// Replaces the records `now`, which the caller has read, with the target's addresses and TTL.
     pub async fn replace(&self, now: Option<Records>) -> Result<Switched, DnsError> {
-        match &self.updater {
-            Updater::Update(primary) => Box::pin(primary.set(&self.target, now.unwrap_or_default())).await,
-            Updater::Command { text, limit } => {
-                command::run(text, *limit, Action::Set, &self.target, now.as_ref(), &self.run).await?;
-                Ok(Switched::CommandSucceeded { command: text.clone() })
+        match (&self.primary, &self.config.change) {
+            (Some(primary), _) => Box::pin(primary.set(&self.target, now.unwrap_or_default())).await,
+            (None, DnsChange::Command { command, timeout }) => {
+                command::run(command, *timeout, "set", &self.target, now.as_ref(), &self.run).await?;
+                Ok(Switched::CommandSucceeded { command: command.clone() })
             }
-            Updater::Manual => Ok(Switched::Manual(self.describe(now.as_ref()).text())),
+            (None, _) => Ok(Switched::Manual(self.describe(now.as_ref()).text())),
         }
     }
 
@@ -211,7 +191,7 @@ impl Dns {
         let mut zone = Box::pin(self.find_zone_servers(&resolvers))
             .await
             .unwrap_or_else(|why| vec![Server::new("servers of the zone", ServerKind::Authoritative, Err(why))]);
-        if let Updater::Update(primary) = &self.updater {
+        if let Some(primary) = &self.primary {
             zone.iter_mut().for_each(|server| server.key.clone_from(&primary.key));
         }
         let are_all_found = zone.iter().chain(&resolvers).all(|server| server.addresses.is_ok());
@@ -225,8 +205,8 @@ impl Dns {
             return Ok(join_all(given.iter().map(|server| Server::resolve(server, ServerKind::Authoritative))).await);
         }
         let name = &self.target.name;
-        match (&self.updater, &self.config.zone) {
-            (Updater::Update(primary), _) => {
+        match (&self.primary, &self.config.zone) {
+            (Some(primary), _) => {
                 Ok(discovery::primary_and_others(primary.resolve().await, &primary.zone, resolvers).await)
             }
             (_, Some(zone)) if is_in_zone(name, zone) => discovery::servers_of_zone(zone, resolvers).await,

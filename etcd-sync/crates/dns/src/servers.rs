@@ -11,7 +11,7 @@ use tokio::net::lookup_host;
 use tokio::time::{sleep, timeout};
 
 use super::{QueryError, message, wire};
-use crate::plan::{Answer, Family, NameServer, QueryResult, Records, ServerKind, TsigKey};
+use crate::plan::{Answer, Family, NameServer, Records, ServerKind, TsigKey};
 
 /// The time limit for resolving a server's name. The C library waits 5 s before it asks its second resolver.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(7);
@@ -105,8 +105,8 @@ impl Server {
 
     fn to_answer(&self, result: Result<(SocketAddr, Records), QueryError>) -> Answer {
         let (server, result) = match result {
-            Ok((address, records)) => (self.label_with(address), QueryResult::Records(records)),
-            Err(why) => (self.label.clone(), QueryResult::Failed(why.to_string())),
+            Ok((address, records)) => (self.label_with(address), Ok(records)),
+            Err(why) => (self.label.clone(), Err(why.to_string())),
         };
         Answer { server, kind: self.kind, result, is_optional: self.is_optional }
     }

@@ -6,8 +6,8 @@ use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 
 use super::servers::Server;
-use super::{Dns, QueryError, Updater, message};
-use crate::plan::{Answer, Family, Obstacle, QueryResult, Records, Survey, families_in_zone, parents};
+use super::{Dns, QueryError, message};
+use crate::plan::{Answer, Family, Obstacle, Records, Survey, families_in_zone, parents};
 
 impl Dns {
     /// Queries the name servers and rehearses the update, with the code of the switch. It changes no record.
@@ -18,14 +18,14 @@ impl Dns {
     }
 
     async fn rehearse_update(&self) -> Option<Obstacle> {
-        let Updater::Update(primary) = &self.updater else { return None };
+        let primary = self.primary.as_ref()?;
         Box::pin(primary.rehearse(&self.target)).await.err().map(|error| Obstacle::Update(error.to_string()))
     }
 
     async fn query_before_switch(&self, purpose: Purpose) -> Survey {
-        let servers = match (&self.updater, purpose) {
+        let servers = match (&self.primary, purpose) {
             // Users are waiting, and other servers may have failed with the primary's site.
-            (Updater::Update(primary), Purpose::Failover) => {
+            (Some(primary), Purpose::Failover) => {
                 let answer = primary.resolve().await.query(&self.target.name, &Family::ALL).await;
                 return Survey { answers: vec![answer], obstacles: Vec::new() };
             }
@@ -56,12 +56,10 @@ impl Dns {
 async fn test_resolver(resolver: &Server, name: &str) -> Option<Answer> {
     let response = async { resolver.ask(&message::query(&message::fqdn(name)?, RecordType::SOA, true)).await };
     let result = match response.await {
-        Ok(response) if response.response_code == ResponseCode::NXDomain => QueryResult::Records(Records::default()),
-        Ok(response) if message::referral(&response).is_some() => {
-            QueryResult::Failed(QueryError::NotRecursive.to_string())
-        }
+        Ok(response) if response.response_code == ResponseCode::NXDomain => Ok(Records::default()),
+        Ok(response) if message::referral(&response).is_some() => Err(QueryError::NotRecursive.to_string()),
         Ok(_) => return None,
-        Err(why) => QueryResult::Failed(why.to_string()),
+        Err(why) => Err(why.to_string()),
     };
     Some(Answer { server: resolver.label.clone(), kind: resolver.kind, result, is_optional: false })
 }

@@ -1,28 +1,31 @@
 //! The result of changing a name's records.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-
 use etcd_sync_model::journal::redact::redacted_command;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::plan::{Records, Target, list, seconds};
 
 /// The result of a DNS switch.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
+#[serde(tag = "kind", rename_all = "camelCase")]
 pub enum Switched {
     /// The name points at the target already: nothing was done.
+    #[serde(rename = "already")]
     AlreadyAtTarget,
     Updated {
+        #[serde(serialize_with = "addresses")]
         before: Records,
+        #[serde(serialize_with = "addresses")]
         after: Records,
     },
     /// `--dns-command` succeeded.
+    #[serde(rename = "ran")]
     CommandSucceeded {
+        #[serde(serialize_with = "redacted")]
         command: String,
     },
     /// Nothing was changed. Holds the instructions for the operator.
-    Manual(String),
+    Manual(#[serde(skip)] String),
 }
 
 impl Switched {
@@ -51,25 +54,12 @@ impl Switched {
             Switched::Manual(text) => text.clone(),
         }
     }
-
-    pub fn json(&self) -> SwitchedJson<'_> {
-        match self {
-            Switched::AlreadyAtTarget => SwitchedJson::Already,
-            Switched::Updated { before, after } => {
-                SwitchedJson::Updated { before: &before.addresses, after: &after.addresses }
-            }
-            Switched::CommandSucceeded { command } => SwitchedJson::Ran { command: redacted_command(command) },
-            Switched::Manual(_) => SwitchedJson::Manual,
-        }
-    }
 }
 
-/// [`Switched`] in a JSON document.
-#[derive(Serialize)]
-#[serde(tag = "kind", rename_all = "camelCase")]
-pub enum SwitchedJson<'a> {
-    Already,
-    Updated { before: &'a BTreeSet<IpAddr>, after: &'a BTreeSet<IpAddr> },
-    Ran { command: String },
-    Manual,
+fn addresses<S: Serializer>(records: &Records, serializer: S) -> Result<S::Ok, S::Error> {
+    records.addresses.serialize(serializer)
+}
+
+fn redacted<S: Serializer>(command: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    redacted_command(command).serialize(serializer)
 }

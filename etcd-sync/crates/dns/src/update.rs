@@ -60,14 +60,10 @@ impl Primary {
             return Ok(());
         }
         let Some(update) = Update::rehearsal(&self.zone, target, &now)? else { return Ok(()) };
-        match self.send(&server, &update).await? {
-            UpdateResult::Done => Ok(()),
-            UpdateResult::Rejected(Rejected::Changed { .. }) => {
-                Err(self.failed_prerequisite(&target.name, &now, &self.read_first(&server, &target.name).await?))
-            }
-            UpdateResult::Rejected(rejected) => Err(DnsError::Rejected(rejected)),
-            UpdateResult::Unknown(why) => Err(DnsError::Server { server: self.server.to_string(), why }),
+        if self.probe(&server, &update).await? {
+            return Ok(());
         }
+        Err(self.failed_prerequisite(&target.name, &now, &self.read_first(&server, &target.name).await?))
     }
 
     pub async fn remove(&self, target: &Target) -> Result<(), DnsError> {
@@ -78,13 +74,21 @@ impl Primary {
             self.apply(&server, &update, &now, |records| records.without_wildcard().is_empty()).await?;
         }
         // A query can be answered from another zone or view than the one that is updated. A prerequisite cannot.
-        match self.send(&server, &Update::expecting(&self.zone, &target.name, &BTreeSet::new())).await? {
-            UpdateResult::Done => Ok(()),
-            UpdateResult::Rejected(Rejected::Changed { .. }) => Err(DnsError::NotRemoved {
-                server: self.server.to_string(),
-                name: target.name.clone(),
-                zone: self.zone.clone(),
-            }),
+        if self.probe(&server, &Update::expecting(&self.zone, &target.name, &BTreeSet::new())).await? {
+            return Ok(());
+        }
+        Err(DnsError::NotRemoved {
+            server: self.server.to_string(),
+            name: target.name.clone(),
+            zone: self.zone.clone(),
+        })
+    }
+
+    /// Sends an update that changes nothing, and returns whether its prerequisites hold.
+    async fn probe(&self, server: &Server, update: &Update) -> Result<bool, DnsError> {
+        match self.send(server, update).await? {
+            UpdateResult::Done => Ok(true),
+            UpdateResult::Rejected(Rejected::Changed { .. }) => Ok(false),
             UpdateResult::Rejected(rejected) => Err(DnsError::Rejected(rejected)),
             UpdateResult::Unknown(why) => Err(DnsError::Server { server: self.server.to_string(), why }),
         }
@@ -192,11 +196,7 @@ impl Primary {
         if !matches!(guess, Ok(false)) {
             // Some servers apply a wildcard below existing names too. Prerequisites never match a wildcard.
             let is_absent = Update::expecting(&self.zone, name, &BTreeSet::new());
-            records.is_wildcard = match Box::pin(self.send(server, &is_absent)).await {
-                Ok(UpdateResult::Done) => true,
-                Ok(UpdateResult::Rejected(Rejected::Changed { .. })) => false,
-                _ => guess?,
-            };
+            records.is_wildcard = Box::pin(self.probe(server, &is_absent)).await.or(guess)?;
         }
         Ok(records)
     }

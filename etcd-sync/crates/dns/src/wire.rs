@@ -55,17 +55,15 @@ pub async fn query(server: SocketAddr, request: &Message) -> Result<Message, Wir
 }
 
 async fn query_over_udp(server: SocketAddr, request: &Message, bytes: &[u8]) -> Result<Message, WireError> {
-    let mut last = WireError::Timeout(TIMEOUT);
     for _ in 0..TRIES {
         match timeout(TIMEOUT, by_udp(server, request, bytes)).await {
             Ok(Ok(answer)) if answer.truncation => return retry_over_tcp(server, request, bytes).await,
-            Ok(Ok(answer)) => return Ok(answer),
             // Unlike a timeout, an explicit error is not retried.
-            Ok(Err(error)) => return Err(error),
-            Err(_) => last = WireError::Timeout(TIMEOUT * TRIES as u32),
+            Ok(result) => return result,
+            Err(_) => {}
         }
     }
-    Err(last)
+    Err(WireError::Timeout(TIMEOUT * TRIES as u32))
 }
 
 /// Sends an update once. TCP is preferred, because a failed connect proves that nothing was sent. UDP is used only if

@@ -60,7 +60,7 @@ fn policy_table(lines: &[Line]) -> String {
 
 fn conflict_table() -> String {
     let rows = Kind::ALL.iter().map(|kind| {
-        let (name, label) = (kind.name(), kind.label());
+        let (name, label) = (kind.name(), kind.id());
         format!("| `{label}`<br>{name} | {} | {} |\n", kind.effect(), kind.remedy())
     });
     format!("| Kind | Effect on the standby | What to do |\n|---|---|---|\n{}", rows.collect::<String>())

@@ -51,7 +51,7 @@ fn findings_for_report(ConflictsFact { report, is_from_copies }: &ConflictsFact,
 
 /// The findings of one level, with at most `named_max` examples.
 fn findings_for_group(group: &Group, level: Level, named_max: usize) -> Vec<Finding> {
-    let label = group.kind.label();
+    let label = group.kind.id();
     let name = group.kind.name();
     let is_harmless = level == Level::Pass;
     let finding = |warning, evidence: String, fix: &str| {
@@ -124,7 +124,7 @@ mod tests {
     fn every_conflict_kind_is_reported_without_failing() {
         for kind in Kind::ALL {
             let [finding] = &findings(kind, 1, &["/copy"])[..] else { panic!("{kind:?} needs exactly one finding") };
-            assert_eq!(finding.evidence, format!("{} (7): /copy: {} (/own)", kind.label(), kind.name()));
+            assert_eq!(finding.evidence, format!("{} (7): /copy: {} (/own)", kind.id(), kind.name()));
             assert_ne!(finding.level, Level::Fail, "{kind:?}");
             assert_eq!(finding.fix.is_some(), finding.level == Level::Warn, "{kind:?}");
         }

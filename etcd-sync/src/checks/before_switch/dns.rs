@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use etcd_sync_dns::plan::{
-    Answer, Family, Obstacle, QueryResult, Records, ServerKind, Survey, Target, list, without_synthesized,
-};
+use etcd_sync_dns::plan::{Answer, Family, Obstacle, Records, ServerKind, Survey, Target, list, without_synthesized};
 use etcd_sync_model::findings::{Check, Checked, Finding, Purpose, Report, WarningId};
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::read::read_within;
@@ -68,9 +66,9 @@ pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
     }
     for answer in &dns.answers {
         match &answer.result {
-            QueryResult::Failed(_) if answer.is_optional => {}
-            QueryResult::Failed(why) => report_failure(report, dns, answer, why),
-            QueryResult::Records(records) => validate_records(report, dns, answer, records),
+            Err(_) if answer.is_optional => {}
+            Err(why) => report_failure(report, dns, answer, why),
+            Ok(records) => validate_records(report, dns, answer, records),
         }
     }
     if report.is_empty() {

@@ -14,7 +14,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::{Condition, Phase};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_dns::plan::{Answer, QueryResult, Records, ServerKind};
+use etcd_sync_dns::plan::{Answer, Records, ServerKind};
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
 use etcd_sync_model::findings::filtered::Cause;
 use etcd_sync_model::findings::{Check, Finding, Level, Observed, Purpose, Unreadable, worst};
@@ -467,13 +467,12 @@ fn domain_that_points_at_neither_cluster_fails() {
         &["a TTL of 301 s", "Lower the TTL"],
     );
     let answering = |kind, result| Answer { result, ..answer(kind, "10.0.0.10", 1) };
-    let silent = |kind| answers(vec![answering(kind, QueryResult::Failed("refused".into()))]);
+    let silent = |kind| answers(vec![answering(kind, Err("refused".into()))]);
     assert_found(&silent(owner), check, Level::Fail, &["authoritative server 10.0.0.53:53", "refused"]);
     assert_found(&silent(resolver), check, Level::Warn, &["the resolver"]);
-    let nothing = answering(owner, QueryResult::Records(Records::default()));
+    let nothing = answering(owner, Ok(Records::default()));
     assert_found(&answers(vec![nothing]), check, Level::Fail, &["has no address"]);
-    let alias =
-        answering(owner, QueryResult::Records(Records { alias: Some("b.example.com".into()), ..Records::default() }));
+    let alias = answering(owner, Ok(Records { alias: Some("b.example.com".into()), ..Records::default() }));
     let with_alias = answers(vec![alias.clone(), answer(resolver, "10.0.0.10", 9)]);
     assert_found(&with_alias, check, Level::Pass, &["points at 10.0.0.10"]);
     assert_found(&answers(vec![alias]), check, Level::Warn, &["no name server"]);

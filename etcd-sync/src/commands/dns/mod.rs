@@ -12,7 +12,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_dns::plan::{
     Answer as DnsAnswer, ChangeJson, Propagation, Records, ReportJson, ServerKind, Target, list,
 };
-use etcd_sync_dns::{Dns, Switched, SwitchedJson};
+use etcd_sync_dns::{Dns, Switched};
 use etcd_sync_pair::record::role::role;
 use serde::Serialize;
 use serde_json::Value;
@@ -85,7 +85,7 @@ impl CommandReport for SwitchReport {
             change: self.dns.describe(self.before.as_ref()).json(),
             refused: SetOnFailure,
             error: SetOnFailure,
-            switched: self.switched.as_ref().map(Switched::json),
+            switched: self.switched.as_ref(),
             verified: verified.as_ref().map(|report| report.json()),
         })
     }
@@ -202,6 +202,6 @@ struct SwitchJson<'a> {
     change: ChangeJson<'a>,
     refused: SetOnFailure,
     error: SetOnFailure,
-    switched: Option<SwitchedJson<'a>>,
+    switched: Option<&'a Switched>,
     verified: Option<ReportJson<'a>>,
 }

@@ -102,10 +102,9 @@ async fn conflicts_after_first_sync_are_reported_whether_primary_is_up_or_down()
     let plan = document(&link.run("plan", &["-o=json"]).await?)?;
     let groups = plan["conflicts"].as_array().context("the plan lists conflicts")?;
     ensure!(groups.len() >= 8, "{groups:#?}");
-    for label in Kind::ALL.map(Kind::label) {
+    for label in Kind::ALL.map(Kind::id) {
         let in_plan = groups.iter().find(|group| group["kind"] == label).and_then(|group| group["count"].as_u64());
-        let in_preflight =
-            found.iter().filter(|finding| finding.split([' ', ':']).nth(1) == Some(label.as_str())).count();
+        let in_preflight = found.iter().filter(|finding| finding.split([' ', ':']).nth(1) == Some(label)).count();
         ensure!(in_plan.unwrap_or(0) == in_preflight as u64, "{label}: {groups:#?} {found:#?}");
     }
 

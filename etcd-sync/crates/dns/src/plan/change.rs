@@ -3,34 +3,39 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
 
-use common_text::wrap;
+use common_text::{quoted, wrap};
 use etcd_sync_model::journal::redact::redacted_command;
 use serde::Serialize;
 
 use super::update::record;
 use super::{Family, NameServer, Records, Target, Update, list, parents, seconds};
 
+/// The method of changing the DNS records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ChangeMethod {
-    /// With an update message (RFC 2136).
+pub enum DnsChange {
+    /// By update messages (RFC 2136).
     Update {
         /// The zone's primary server.
         server: NameServer,
         zone: String,
-        /// The name of the TSIG key.
-        key: Option<String>,
-        key_file: Option<String>,
+        /// The TSIG key that signs the updates.
+        key_file: Option<PathBuf>,
     },
-    /// With `--dns-command`.
-    Command(String),
+    /// By `--dns-command`.
+    Command { command: String, timeout: Duration },
+    /// By the operator.
     Manual,
 }
 
 #[derive(Clone, Debug)]
 pub struct Change<'a> {
     pub target: &'a Target,
-    pub method: &'a ChangeMethod,
+    pub method: &'a DnsChange,
+    /// The name of the TSIG key.
+    pub key: Option<&'a str>,
     /// The zone's current records, if they were queried.
     pub current: Option<&'a Records>,
 }
@@ -52,19 +57,18 @@ impl Change<'_> {
             let _ = writeln!(text, "  (no {} record)", family.record());
         }
         match self.method {
-            ChangeMethod::Update { server, key, .. } => {
-                let signed =
-                    key.as_ref().map_or("not signed".to_owned(), |key| format!("signed with the TSIG key {key}"));
+            DnsChange::Update { server, .. } => {
+                let signed = self.key.map_or("not signed".to_owned(), |key| format!("signed with the TSIG key {key}"));
                 let how = format!("one update message (RFC 2136) to {server}, {signed}; it is applied atomically.");
                 text.push_str(&labelled("How:    ", &how));
             }
-            ChangeMethod::Command(command) => {
+            DnsChange::Command { command, .. } => {
                 text.push_str(&labelled(
                     "How:    ",
                     &format!("your command {} (--dns-command)", redacted_command(command)),
                 ));
             }
-            ChangeMethod::Manual => {
+            DnsChange::Manual => {
                 let how = "manually, at your DNS provider (neither --dns-server nor --dns-command is set). This \
                     command changes nothing. It waits until the name servers return the new records.";
                 text.push_str(&labelled("How:    ", how));
@@ -78,9 +82,9 @@ impl Change<'_> {
     /// An `nsupdate` command that applies the change.
     pub fn script(&self) -> String {
         let (options, lines) = match self.method {
-            ChangeMethod::Update { server, zone, key_file, .. } => {
+            DnsChange::Update { server, zone, key_file, .. } => {
                 let options =
-                    key_file.as_ref().map_or(String::new(), |file| format!(" -k {}", common_text::quoted(file)));
+                    key_file.as_ref().map_or(String::new(), |file| format!(" -k {}", quoted(&file.to_string_lossy())));
                 let update = self.current.and_then(|now| Update::to_target(zone, self.target, now).ok().flatten());
                 let lines = update.map_or_else(
                     || format!("server {} {}\nzone {zone}.\n{}", server.host, server.port, self.replacing_update()),
@@ -98,7 +102,7 @@ impl Change<'_> {
     fn replacing_update(&self) -> String {
         let Target { name, addresses, ttl_s } = self.target;
         let mut text = format!("prereq nxrrset {name}. CNAME\n");
-        if let ChangeMethod::Update { zone, .. } = self.method {
+        if let DnsChange::Update { zone, .. } = self.method {
             for below_zone in parents(name).take_while(|parent| parent != zone) {
                 let _ = writeln!(text, "prereq nxrrset {below_zone}. NS");
             }
@@ -115,11 +119,11 @@ impl Change<'_> {
 
     pub fn json(&self) -> ChangeJson<'_> {
         let change_method = match self.method {
-            ChangeMethod::Update { server, zone, key, .. } => {
-                MethodJson::Update { server: server.to_string(), zone, tsig_key: key.as_deref() }
+            DnsChange::Update { server, zone, .. } => {
+                MethodJson::Update { server: server.to_string(), zone, tsig_key: self.key }
             }
-            ChangeMethod::Command(command) => MethodJson::Command { command: redacted_command(command) },
-            ChangeMethod::Manual => MethodJson::Manual,
+            DnsChange::Command { command, .. } => MethodJson::Command { command: redacted_command(command) },
+            DnsChange::Manual => MethodJson::Manual,
         };
         ChangeJson {
             name: &self.target.name,
@@ -193,10 +197,9 @@ mod tests {
     #[test]
     fn dynamic_update_is_described_with_an_nsupdate_script() {
         let target = target(&["10.0.0.2", "fd00::2"]);
-        let change_method = ChangeMethod::Update {
+        let change_method = DnsChange::Update {
             server: NameServer { host: "10.1.0.2".into(), port: 53 },
             zone: "example.com".into(),
-            key: Some("ddns".into()),
             key_file: Some("/etc/etcd-sync/ddns.key".into()),
         };
         let now = Records {
@@ -205,7 +208,7 @@ mod tests {
             authoritative: true,
             ..Records::default()
         };
-        let change = Change { target: &target, method: &change_method, current: Some(&now) };
+        let change = Change { target: &target, method: &change_method, key: Some("ddns"), current: Some(&now) };
         assert_eq!(
             change.text(),
             "\
@@ -235,7 +238,7 @@ END
     #[test]
     fn manual_and_command_changes_are_described() {
         let target = target(&["10.0.0.2"]);
-        let change = Change { target: &target, method: &ChangeMethod::Manual, current: None };
+        let change = Change { target: &target, method: &DnsChange::Manual, key: None, current: None };
         assert_eq!(
             change.text(),
             "\
@@ -256,7 +259,7 @@ send
 END
 "
         );
-        let command = ChangeMethod::Command("/opt/dns.sh \"$@\"".into());
+        let command = DnsChange::Command { command: "/opt/dns.sh \"$@\"".into(), timeout: Duration::ZERO };
         let change = Change { method: &command, ..change };
         assert!(change.text().contains("How:    your command `/opt/dns.sh …` ("), "{}", change.text());
         assert_eq!(json!(change.json())["way"]["kind"], "command");

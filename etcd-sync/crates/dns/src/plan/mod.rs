@@ -16,7 +16,7 @@ use std::net::IpAddr;
 
 use serde::Serialize;
 
-pub use change::{Change, ChangeJson, ChangeMethod};
+pub use change::{Change, ChangeJson, DnsChange};
 pub use dns64::without_synthesized;
 pub use key_file::{Algorithm, KEY_FILE_MAX, KeyFileError, TsigKey};
 pub use name::{BadName, is_in_zone, name, parents};
@@ -66,7 +66,8 @@ pub struct Answer {
     /// The server's display name: host and port, or host and the address that answered.
     pub server: String,
     pub kind: ServerKind,
-    pub result: QueryResult,
+    /// The records, possibly without any address, or the reason why the query failed.
+    pub result: Result<Records, String>,
     /// The server was found beside `--dns-server`, and need not be reachable from this host.
     pub is_optional: bool,
 }
@@ -85,14 +86,6 @@ pub enum Obstacle {
     Update(String),
     /// No resolver answers, so the change cannot be verified.
     NoResolver,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum QueryResult {
-    /// The server answered, possibly without any address.
-    Records(Records),
-    /// The query failed for this reason.
-    Failed(String),
 }
 
 /// The address records of a domain.
@@ -170,10 +163,7 @@ impl Target {
 impl Answer {
     /// The records, unless the query failed.
     pub fn records(&self) -> Option<&Records> {
-        match &self.result {
-            QueryResult::Records(records) => Some(records),
-            QueryResult::Failed(_) => None,
-        }
+        self.result.as_ref().ok()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Answer, Family, QueryResult, Records, ServerKind, Target, without_synthesized};
+use super::{Answer, Family, Records, ServerKind, Target, without_synthesized};
 
 /// The result of comparing one answer with the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -44,18 +44,16 @@ pub fn families_in_zone(zone: &[Answer]) -> Vec<Family> {
 impl Target {
     pub fn classify(&self, answer: &Answer) -> AnswerStatus {
         match &answer.result {
-            QueryResult::Failed(_) => AnswerStatus::Silent,
-            QueryResult::Records(records) if records.addresses == self.addresses => AnswerStatus::Target,
-            QueryResult::Records(records)
+            Err(_) => AnswerStatus::Silent,
+            Ok(records) if records.addresses == self.addresses => AnswerStatus::Target,
+            Ok(records)
                 if answer.kind == ServerKind::Resolver
                     && without_synthesized(&records.addresses, &self.addresses) == self.addresses =>
             {
                 AnswerStatus::Target
             }
-            QueryResult::Records(records) if records.alias.is_some() && records.addresses.is_empty() => {
-                AnswerStatus::Alias
-            }
-            QueryResult::Records(_) => AnswerStatus::Old,
+            Ok(records) if records.alias.is_some() && records.addresses.is_empty() => AnswerStatus::Alias,
+            Ok(_) => AnswerStatus::Old,
         }
     }
 
@@ -100,11 +98,8 @@ impl Target {
     /// The longest remaining TTL of a stale cached answer, or `None` if no cache is stale.
     pub fn longest_stale_ttl_s(&self, answers: &[Answer]) -> Option<u32> {
         let old = answers.iter().filter(|answer| self.classify(answer) == AnswerStatus::Old);
-        old.filter_map(|answer| match &answer.result {
-            QueryResult::Records(records) if !records.authoritative => records.differing_ttl_s(self),
-            _ => None,
-        })
-        .max()
+        let cached = old.filter_map(Answer::records).filter(|records| !records.authoritative);
+        cached.filter_map(|records| records.differing_ttl_s(self)).max()
     }
 }
 
@@ -128,16 +123,16 @@ pub(super) mod tests {
     pub fn answer(kind: ServerKind, server: &str, of: &[&str], ttl_s: u32) -> Answer {
         let authoritative = kind == ServerKind::Authoritative;
         let records = Records { addresses: addresses(of), ttls_s: [ttl_s; 2], authoritative, ..Records::default() };
-        Answer { server: server.into(), kind, result: QueryResult::Records(records), is_optional: false }
+        Answer { server: server.into(), kind, result: Ok(records), is_optional: false }
     }
 
     pub fn failed(kind: ServerKind, server: &str, why: &str) -> Answer {
-        Answer { server: server.into(), kind, result: QueryResult::Failed(why.into()), is_optional: false }
+        Answer { server: server.into(), kind, result: Err(why.into()), is_optional: false }
     }
 
     fn alias(kind: ServerKind) -> Answer {
         let records = Records { alias: Some("b.example.com".into()), ..Records::default() };
-        Answer { server: "s".into(), kind, result: QueryResult::Records(records), is_optional: false }
+        Answer { server: "s".into(), kind, result: Ok(records), is_optional: false }
     }
 
     #[test]
@@ -193,12 +188,7 @@ pub(super) mod tests {
         assert_eq!(target.longest_stale_ttl_s(&answers), Some(7));
         assert_eq!(target.longest_stale_ttl_s(&answers[..1]), None);
         let records = Records { addresses: addresses(&["10.0.0.1"]), ttls_s: [5, 900], ..Records::default() };
-        let half = Answer {
-            server: "h".into(),
-            kind: ServerKind::Resolver,
-            result: QueryResult::Records(records),
-            is_optional: false,
-        };
+        let half = Answer { server: "h".into(), kind: ServerKind::Resolver, result: Ok(records), is_optional: false };
         assert_eq!(target.longest_stale_ttl_s(&[half]), Some(5), "that there is no AAAA record is right");
     }
 

@@ -8,7 +8,7 @@ use common_text::wrap;
 use serde::Serialize;
 
 use super::change::{RecordsJson, describe_records};
-use super::{Answer, AnswerStatus, Propagation, QueryResult, ServerKind, Target, list, seconds};
+use super::{Answer, AnswerStatus, Propagation, ServerKind, Target, list, seconds};
 
 /// As wide as the status column.
 const INDENT: &str = "        ";
@@ -86,9 +86,9 @@ impl PropagationReport<'_> {
         let mut text = self.summary();
         for answer in self.answers {
             let detail = match &answer.result {
-                QueryResult::Failed(reason) => reason.clone(),
-                QueryResult::Records(_) if self.target.classify(answer) != AnswerStatus::Old => continue,
-                QueryResult::Records(records) => list(&records.addresses),
+                Err(reason) => reason.clone(),
+                Ok(_) if self.target.classify(answer) != AnswerStatus::Old => continue,
+                Ok(records) => list(&records.addresses),
             };
             let kind = if answer.kind == ServerKind::Resolver { "Resolver" } else { "Name server" };
             text += &format!(" {kind} {}: {detail}.", answer.server);
@@ -114,8 +114,8 @@ impl PropagationReport<'_> {
 
     fn answer_json<'a>(&self, answer: &'a Answer) -> AnswerJson<'a> {
         let result = match &answer.result {
-            QueryResult::Failed(error) => QueryResultJson::Failed { error },
-            QueryResult::Records(records) => QueryResultJson::Records(RecordsJson::from(records)),
+            Err(error) => QueryResultJson::Failed { error },
+            Ok(records) => QueryResultJson::Records(RecordsJson::from(records)),
         };
         AnswerJson { server: &answer.server, kind: &answer.kind, mark: self.target.classify(answer), result }
     }
@@ -129,12 +129,12 @@ impl PropagationReport<'_> {
             AnswerStatus::Silent => palette.paint(Tone::Warning, "SILENT  "),
         };
         let detail = match &answer.result {
-            QueryResult::Failed(reason) => reason.clone(),
-            QueryResult::Records(records) if status == AnswerStatus::Old && !records.authoritative => {
+            Err(reason) => reason.clone(),
+            Ok(records) if status == AnswerStatus::Old && !records.authoritative => {
                 let left = seconds(records.differing_ttl_s(self.target).unwrap_or(0));
                 format!("{}; cached for up to {left} more", list(&records.addresses))
             }
-            QueryResult::Records(records) => describe_records(records),
+            Ok(records) => describe_records(records),
         };
         wrap(&format!("{} {}", answer.kind.name(), answer.server), &label, INDENT) + &wrap(&detail, INDENT, INDENT)
     }

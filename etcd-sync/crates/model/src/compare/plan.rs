@@ -12,13 +12,11 @@ use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::object::{self, Header};
 
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_core::scope::filtered_owners::FilteredOwners;
-use etcd_sync_core::scope::platform::PlatformObjects;
 use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, join};
 use serde::Serialize;
 
-use super::conflicts::{ConflictReport, Conflicts, KeyAction, Kind, Limits, Names, ServedVersions, View, is_binding};
+use super::conflicts::{ConflictReport, Conflicts, KeyAction, Kind, Limits, ServedVersions, View, is_binding};
 use super::profiled::{Collector, ProfileFindings};
 
 pub use super::group::Group;
@@ -54,10 +52,14 @@ pub struct CopyPlan {
     groups: BTreeMap<(KeyOutcome, String), Group>,
     /// For each user rule, the number of primary keys that it decides.
     matched: Vec<u64>,
-    kinds: Kinds,
-    paused: Paused,
-    own_claims: HashSet<Bytes>,
-    conflicts: Conflicts,
+    /// The caller sets the primary's platform objects and the recorded filtered owners. The plan finds such owners itself
+    /// only after the dependents whose keys come first.
+    pub kinds: Kinds,
+    /// The kinds that are paused, or that a sync would pause.
+    pub paused: Paused,
+    /// The keys of the standby's claims that stay.
+    pub own_claims: HashSet<Bytes>,
+    pub conflicts: Conflicts,
     profiled: Collector,
 }
 
@@ -92,31 +94,6 @@ impl CopyPlan {
                 self.kinds.learn(&plain);
             }
         }
-    }
-
-    /// Sets the primary's platform objects, which decide what `--workload-clusters` copies.
-    pub fn set_platform(&mut self, platform: PlatformObjects) {
-        self.kinds.platform = platform;
-    }
-
-    /// Sets the recorded filtered owners. The plan finds them itself only after the dependents whose keys come first.
-    pub fn set_filtered_owners(&mut self, owners: FilteredOwners) {
-        self.kinds.filtered_owners = owners;
-    }
-
-    /// Sets the keys of the standby's claims that stay.
-    pub fn set_own_claims(&mut self, claims: HashSet<Bytes>) {
-        self.own_claims = claims;
-    }
-
-    /// Adds kinds that are paused, or that a sync would pause.
-    pub fn pause(&mut self, paused: Paused) {
-        self.paused.0.extend(paused.0);
-    }
-
-    /// Reports objects that contain one of these names as conflicts.
-    pub fn set_primary_names(&mut self, names: Names) {
-        self.conflicts.set_primary_names(names);
     }
 
     /// Adds a chunk with values, led by the primary. `bounds` is `None` if the link has never run, in which case all

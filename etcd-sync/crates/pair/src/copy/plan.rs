@@ -60,15 +60,15 @@ impl<'a> Planning<'a> {
             Planning::new(config, pair, encryption, record, keys_max),
             names::of_primary(config, pair)
         )?;
-        planning.plan.set_primary_names(names);
+        planning.plan.conflicts.primary_names = names;
         let claims =
             OwnClaims { standby: &pair.standby, scope: &config.scope, encryption, record, local: &planning.local };
         let own_claims = match own_claims {
             Some(known) => known,
             None => Box::pin(claims.find(&pair.primary, &Box::pin(claims.waiting(&pair.keys)).await?)).await?,
         };
-        planning.plan.set_own_claims(own_claims);
-        planning.plan.set_platform(workload_clusters::read_pair(pair, &config.scope, encryption).await?);
+        planning.plan.own_claims = own_claims;
+        planning.plan.kinds.platform = workload_clusters::read_pair(pair, &config.scope, encryption).await?;
         let skew =
             SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };
         let mut walk = Walk::new(&planning.scope.ranges_below(CRDS), walk_options());
@@ -76,7 +76,7 @@ impl<'a> Planning<'a> {
         while let Some(chunk) = definitions.next().await? {
             encryption.unwrap_keys(&chunk.lead).await;
             planning.plan.load_crds(&chunk, &planning.scope, |kv| decrypt(encryption, kv));
-            planning.plan.pause(skew.find_crds_to_pause(&chunk.lead).await?);
+            planning.plan.paused.0.extend(skew.find_crds_to_pause(&chunk.lead).await?.0);
         }
         Ok(planning)
     }
@@ -93,7 +93,7 @@ impl<'a> Planning<'a> {
         let local = &planning.local;
         let claims = OwnClaims { standby: &pair.standby, scope: &config.scope, encryption, record, local };
         let waiting = Box::pin(claims.waiting(&pair.keys)).await?;
-        planning.plan.set_own_claims(waiting.intersection(local).cloned().collect());
+        planning.plan.own_claims = waiting.intersection(local).cloned().collect();
         Ok(planning)
     }
 
@@ -107,9 +107,9 @@ impl<'a> Planning<'a> {
         let checkpoint = record.checkpoint.known();
         let bounds = checkpoint.as_ref().map(|checkpoint| record.origin_bounds(Some(checkpoint), &config.scope));
         let mut plan = CopyPlan::new(keys_max);
-        plan.pause(record.paused_kinds.clone());
+        plan.paused.0.extend(record.paused_kinds.0.clone());
         if checkpoint.as_ref().is_some_and(|checkpoint| config.scope.matches(&checkpoint.scope)) {
-            plan.set_filtered_owners(filtered_owners(&pair.standby, &pair.keys).await?);
+            plan.kinds.filtered_owners = filtered_owners(&pair.standby, &pair.keys).await?;
         }
         let local = local_keys(&pair.standby, &pair.keys).await?;
         let scope = PodRules::wanted(&config.scope, checkpoint.as_ref()).apply(&config.scope);

@@ -18,7 +18,7 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Direction, Side, Sides};
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_dns::plan::{Answer, QueryResult, Records, ServerKind, Target};
+use etcd_sync_dns::plan::{Answer, Records, ServerKind, Target};
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
 use etcd_sync_model::findings::{Check, Observed, Purpose};
 use etcd_sync_model::read_error::ReadError;
@@ -265,5 +265,5 @@ pub fn answer(kind: ServerKind, address: &str, ttl_s: u32) -> Answer {
     // There is no IPv6 record, and that negative answer may be cached for a day.
     let records = Records { addresses, ttls_s: [ttl_s, 86_400], ..Records::default() };
     let server = if kind == ServerKind::Authoritative { "10.0.0.53:53" } else { "10.0.9.53:53" };
-    Answer { server: server.into(), kind, result: QueryResult::Records(records), is_optional: false }
+    Answer { server: server.into(), kind, result: Ok(records), is_optional: false }
 }

@@ -51,9 +51,7 @@ impl Bindings {
     }
 
     pub fn finish(&self, found: &mut ConflictCollector, gaps: &mut Vec<String>) {
-        let mut sorted_bindings: Vec<_> = self.partly_in_scope.iter().collect();
-        sorted_bindings.sort();
-        for ((key, account), (kind, name)) in sorted_bindings {
+        for ((key, account), (kind, name)) in self.partly_in_scope.iter() {
             if *kind == Kind::BindingAbsent || self.local_accounts.get(account).is_none() {
                 found.add(*kind, key, &[], format!("ServiceAccount {name}"));
             }

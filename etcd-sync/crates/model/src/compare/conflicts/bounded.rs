@@ -1,20 +1,19 @@
 //! A size-limited map that records overflow.
 
 use std::borrow::Borrow;
-use std::collections::HashMap;
-use std::hash::Hash;
+use std::collections::BTreeMap;
 
 /// Keeps the first `max` keys and drops the others.
 #[derive(Debug)]
 pub(super) struct BoundedMap<K, V> {
-    map: HashMap<K, V>,
+    map: BTreeMap<K, V>,
     max: usize,
     overflowed: bool,
 }
 
-impl<K: Eq + Hash, V> BoundedMap<K, V> {
+impl<K: Ord, V> BoundedMap<K, V> {
     pub fn new(max: usize) -> Self {
-        BoundedMap { map: HashMap::new(), max, overflowed: false }
+        BoundedMap { map: BTreeMap::new(), max, overflowed: false }
     }
 
     /// Returns the entry, inserting it if there is room.
@@ -26,7 +25,7 @@ impl<K: Eq + Hash, V> BoundedMap<K, V> {
         Some(self.map.entry(key).or_insert_with(make))
     }
 
-    pub fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
+    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
@@ -42,6 +41,7 @@ impl<K: Eq + Hash, V> BoundedMap<K, V> {
         self.max
     }
 
+    /// The entries in the order of their keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.map.iter()
     }

@@ -61,11 +61,6 @@ named_enum! {
 }
 
 impl Kind {
-    /// The name in JSON and in `--reviewed`.
-    pub fn label(self) -> String {
-        self.id().to_owned()
-    }
-
     /// Whether conflicts of this kind are normal on a healthy pair. For example, every claim provisioned for a
     /// scheduled pod contains a node name. The preflight check `outside` rates [`Kind::ActsOutside`] separately.
     pub fn is_harmless(self) -> bool {

@@ -129,7 +129,8 @@ pub struct Conflicts {
     outside: outside::ExternalResources,
     deleting: BoundedMap<Bytes, Kind>,
     unreadable: u64,
-    names: Names,
+    /// The primary's addresses and node names. Objects that contain one are conflicts.
+    pub primary_names: Names,
     /// Conflicts that can be detected from a single key.
     found: ConflictCollector,
 }
@@ -148,7 +149,7 @@ impl Conflicts {
             outside: outside::ExternalResources::default(),
             deleting: BoundedMap::new(limits.deleting),
             unreadable: 0,
-            names: Names::default(),
+            primary_names: Names::default(),
             found: ConflictCollector::new(limits.examples),
         }
     }
@@ -214,11 +215,6 @@ impl Conflicts {
         }
     }
 
-    /// Sets the names to search for in subsequent objects.
-    pub fn set_primary_names(&mut self, names: Names) {
-        self.names = names;
-    }
-
     /// Records a conflict that the caller detected.
     pub fn add(&mut self, kind: Kind, key: &[u8]) {
         self.found.add(kind, key, &[], "");
@@ -247,7 +243,11 @@ impl Conflicts {
         self.zones.finish(&mut found, &mut gaps);
         self.webhooks.finish(scope, &self.services, &mut found, &mut gaps);
         self.bindings.finish(&mut found, &mut gaps);
-        finish_deleting(&self.deleting, &mut found, &mut gaps);
+        self.deleting.iter().for_each(|(key, kind)| found.add(*kind, key, &[], ""));
+        if !self.deleting.is_complete() {
+            let listed = self.deleting.max();
+            gaps.push(format!("Only the first {listed} namespaces and CRDs that are being deleted are listed."));
+        }
         self.outside.finish(&mut found);
         self.versions.finish(served, &mut found, &mut gaps);
         if self.unreadable > 0 {
@@ -291,7 +291,7 @@ impl Conflicts {
             self.outside.add_live_object(scope.profiles(), key, name, plain);
         }
         self.versions.add_synchronized(key, name, &header.api_version);
-        if self.names.occur_in(plain) {
+        if self.primary_names.occur_in(plain) {
             self.add(Kind::NamesPrimary, key);
         }
         let read = match (name.group, name.resource) {
@@ -332,17 +332,6 @@ impl Conflicts {
             self.deleting.entry(key.clone(), || kind);
         }
         true
-    }
-}
-
-fn finish_deleting(deleting: &BoundedMap<Bytes, Kind>, found: &mut ConflictCollector, gaps: &mut Vec<String>) {
-    let mut sorted: Vec<_> = deleting.iter().collect();
-    sorted.sort();
-    for (key, kind) in sorted {
-        found.add(*kind, key, &[], "");
-    }
-    if !deleting.is_complete() {
-        gaps.push(format!("Only the first {} namespaces and CRDs that are being deleted are listed.", deleting.max()));
     }
 }
 

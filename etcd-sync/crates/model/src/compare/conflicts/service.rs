@@ -9,7 +9,7 @@ use super::report::ConflictCollector;
 use super::{Kind, Limits, spec};
 
 /// An address or port that must be unique among Services.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Allocation {
     Address(IpAddr),
     NodePort(i64),

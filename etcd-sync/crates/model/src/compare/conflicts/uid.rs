@@ -1,7 +1,7 @@
 //! A compact 16-byte UID, to save memory.
 
 /// The 128 bits of a UUID, or the FNV-1a hash of any other text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Uid(u128);
 
 impl Uid {

@@ -77,10 +77,8 @@ impl Versions {
     }
 
     pub fn finish(&self, served: Option<&ServedVersions>, found: &mut ConflictCollector, gaps: &mut Vec<String>) {
-        let mut stored: Vec<_> = self.stored.iter().collect();
-        stored.sort_by_key(|(id, _)| *id);
         let mut unknown = Vec::new();
-        for ((resource, version), Stored { count, first }) in stored {
+        for ((resource, version), Stored { count, first }) in self.stored.iter() {
             let subject = format!("{} in {version}, count {count}", resource.plural);
             if resource.is_custom() {
                 let short = version.rsplit('/').next().unwrap_or_default();

@@ -104,9 +104,7 @@ impl Volumes {
     }
 
     pub fn finish(&self, scope: &Scope, found: &mut ConflictCollector, gaps: &mut Vec<String>) {
-        let mut volumes: Vec<_> = self.volumes.iter().filter(|(key, _)| !self.is_omitted(key)).collect();
-        volumes.sort_by_key(|(key, _)| *key);
-        for (key, volume) in volumes {
+        for (key, volume) in self.volumes.iter().filter(|(key, _)| !self.is_omitted(key)) {
             if let Some((kind, problem)) = self.find_conflict(scope, volume) {
                 let detail =
                     format!("claim {}: {problem}; reclaim policy {}", volume.claim_name, volume.reclaim_policy);
@@ -123,12 +121,9 @@ impl Volumes {
                 );
             }
         }
-        let mut volume_keys: Vec<&Bytes> = self.taken.iter().map(|(key, ())| key).collect();
-        volume_keys.retain(|key| !self.is_omitted(key));
-        volume_keys.sort();
-        volume_keys.into_iter().for_each(|key| {
-            found.add(Kind::VolumeName, key, &[], "each cluster has a different volume with this name")
-        });
+        for (key, ()) in self.taken.iter().filter(|(key, ())| !self.is_omitted(key)) {
+            found.add(Kind::VolumeName, key, &[], "each cluster has a different volume with this name");
+        }
         if !(self.volumes.is_complete() && self.claims.is_complete()) {
             gaps.push(format!("Only the first {} PersistentVolumes or claims were checked.", self.volumes.max()));
         }

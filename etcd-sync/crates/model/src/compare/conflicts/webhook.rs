@@ -44,9 +44,7 @@ impl Webhooks {
     }
 
     pub fn finish(&self, scope: &Scope, services: &Services, found: &mut ConflictCollector, gaps: &mut Vec<String>) {
-        let mut calls: Vec<_> = self.calls.iter().collect();
-        calls.sort_by_key(|(key, _)| *key);
-        for ((key, kind), call) in calls {
+        for ((key, kind), call) in self.calls.iter() {
             let has_local_service = services.has_local(&call.service);
             let standby_note =
                 if has_local_service { "the standby has one of its own" } else { "the standby has none" };

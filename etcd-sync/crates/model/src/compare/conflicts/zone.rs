@@ -60,10 +60,8 @@ impl Zones {
             return;
         }
         let nodes: Vec<&Labels> = self.nodes.iter().map(|(_, labels)| labels).collect();
-        let mut volumes: Vec<_> = self.volumes.iter().collect();
-        volumes.sort_by_key(|(key, _)| *key);
         let mut unmet = HashMap::new();
-        for (key, placement) in volumes {
+        for (key, placement) in self.volumes.iter() {
             if let Some(detail) = unmet.entry(placement).or_insert_with(|| placement.unmet(&nodes)) {
                 found.add(Kind::VolumeZone, key, &[], detail.as_str());
             }
