@@ -41,7 +41,7 @@ impl Programs {
 
 /// The facts about a cluster in which objects begin to wait.
 #[derive(Debug, Default)]
-pub struct Facts {
+pub struct HidingFacts {
     /// The keys of the objects that begin to wait.
     pub hidden: Vec<Bytes>,
     /// The resources that have objects which stay live, among those whose copies wait.
@@ -54,8 +54,8 @@ pub struct Facts {
 }
 
 /// Chooses the definitions that wait, and finds the programs that would miss objects nevertheless.
-pub fn decide(scope: &Scope, facts: Facts) -> Hiding {
-    let Facts { hidden, in_use, definitions, programs, names_all_readers } = facts;
+pub fn decide(scope: &Scope, facts: HidingFacts) -> Hiding {
+    let HidingFacts { hidden, in_use, definitions, programs, names_all_readers } = facts;
     let access = &programs.access;
     let mut with_objects: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for key in &hidden {
@@ -108,14 +108,19 @@ mod tests {
 
     /// Whether the definition waits, and the programs that are asked about.
     fn decided(key: &'static str, rights: &[(&str, &str)], in_use: &[&str], allowed: &[&str]) -> (bool, Vec<String>) {
-        decided_with(Facts { hidden: vec![key.into()], ..Facts::default() }, rights, in_use, allowed)
+        decided_with(HidingFacts { hidden: vec![key.into()], ..HidingFacts::default() }, rights, in_use, allowed)
     }
 
-    fn decided_with(facts: Facts, rights: &[(&str, &str)], in_use: &[&str], allowed: &[&str]) -> (bool, Vec<String>) {
+    fn decided_with(
+        facts: HidingFacts,
+        rights: &[(&str, &str)],
+        in_use: &[&str],
+        allowed: &[&str],
+    ) -> (bool, Vec<String>) {
         let allowed_readers = allowed.iter().map(ToString::to_string).collect();
         let scope = Scope::new(&ScopeConfig { allowed_readers, ..ScopeConfig::default() }).unwrap();
         let accounts = ["default/operator".to_owned()].into();
-        let facts = Facts {
+        let facts = HidingFacts {
             in_use: in_use.iter().map(ToString::to_string).collect(),
             definitions: [(RECORDS.to_owned(), Some("definition".into()))].into(),
             programs: Programs { access: grant(&scope, "default", rights), accounts },
@@ -128,7 +133,7 @@ mod tests {
     #[test]
     fn resource_without_objects_matters_only_if_a_program_would_miss_later_ones() {
         let decided = |names_all_readers, rights: &[_], in_use: &[_]| {
-            let facts = Facts { names_all_readers, ..Facts::default() };
+            let facts = HidingFacts { names_all_readers, ..HidingFacts::default() };
             let (waits, asked) = decided_with(facts, rights, in_use, &[]);
             (waits, !asked.is_empty())
         };

@@ -37,7 +37,7 @@ pub struct Change {
 }
 
 /// The inputs of a plan.
-pub struct Facts<'a> {
+pub struct RewindInput<'a> {
     pub scope: &'a Scope,
     pub keyring: &'a Keyring,
     /// Each key's earlier value, and its present ones.
@@ -66,8 +66,8 @@ pub struct RewindPlan {
 }
 
 impl RewindPlan {
-    pub fn new(facts: Facts<'_>) -> RewindPlan {
-        let Facts { scope, keyring, keys, destroyed_max } = facts;
+    pub fn new(facts: RewindInput<'_>) -> RewindPlan {
+        let RewindInput { scope, keyring, keys, destroyed_max } = facts;
         let mut plan = RewindPlan::default();
         for (key, earlier, stored) in keys {
             plan.uncertain.extend(earlier.is_uncertain.then(|| key.clone()));

@@ -17,7 +17,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::scope::definitions::Definitions;
 use etcd_sync_model::access::{Access, BINDINGS, ROLES};
-use etcd_sync_model::hiding::{Facts, Programs, decide};
+use etcd_sync_model::hiding::{HidingFacts, Programs, decide};
 use futures_util::future::try_join_all;
 use tokio::time::sleep;
 
@@ -72,7 +72,7 @@ impl Guards<'_> {
         let (objects, definitions) = tokio::try_join!(self.may_wait(scope), self.served_definitions(scope))?;
         let hidden = self.unfiltered(scope, copies(objects).collect()).await?;
         let facts = self.hiding_facts(scope, hidden, copies(definitions).collect()).await?;
-        Ok(decide(scope, Facts { names_all_readers: true, ..facts }).readers)
+        Ok(decide(scope, HidingFacts { names_all_readers: true, ..facts }).readers)
     }
 
     /// Selects the keys whose objects exist and are not filtered by their content.
@@ -94,7 +94,7 @@ impl Guards<'_> {
         Ok(decide(scope, self.hiding_facts(scope, hidden, served).await?))
     }
 
-    async fn hiding_facts(&self, scope: &Scope, hidden: Vec<Bytes>, served: Vec<Bytes>) -> Result<Facts, Error> {
+    async fn hiding_facts(&self, scope: &Scope, hidden: Vec<Bytes>, served: Vec<Bytes>) -> Result<HidingFacts, Error> {
         let Guards { etcd, encryption, .. } = self;
         let definition_of = |key: &Bytes| {
             let resource = scope.object_key(key).filter(|object| object.group.is_some())?.resource_name();
@@ -116,7 +116,7 @@ impl Guards<'_> {
         let staying = live.iter().filter(|kv| !is_hidden.contains(&kv.key)).filter_map(|kv| scope.object_key(&kv.key));
         let in_use = staying.filter(|object| object.group.is_some()).map(|object| object.resource_name()).collect();
         let definitions = definitions.iter().filter_map(with_name).collect();
-        Ok(Facts { hidden, in_use, definitions, programs, names_all_readers: false })
+        Ok(HidingFacts { hidden, in_use, definitions, programs, names_all_readers: false })
     }
 
     async fn programs(&self, scope: &Scope) -> Result<Programs, Error> {

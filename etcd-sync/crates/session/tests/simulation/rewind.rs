@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_model::rewind::{Facts, RewindPlan, Stored};
+use etcd_sync_model::rewind::{RewindInput, RewindPlan, Stored};
 use etcd_sync_undo_log::{Assembler, Ending, Moment, Recorder, RevisionEvents, UndoLog};
 
 use crate::model::Model;
@@ -177,7 +177,7 @@ impl World {
             let stored = Stored { live: standby.get(&key).cloned(), waiting, is_local: recorder.is_local(&key) };
             (key, value, stored)
         };
-        let plan = RewindPlan::new(Facts {
+        let plan = RewindPlan::new(RewindInput {
             scope: &self.scope,
             keyring: &Keyring::none(),
             keys: earlier.into_iter().map(present).collect(),

@@ -19,7 +19,7 @@ use etcd_sync_model::journal::{
     Action, Details, Place, PlannedStep, REWIND_STEPS, RewindTarget, SkipReason, Step, StepOutcome,
 };
 use etcd_sync_model::recovery::object::key_value;
-use etcd_sync_model::rewind::{Change, Facts, RewindPlan, Stored};
+use etcd_sync_model::rewind::{Change, RewindInput, RewindPlan, Stored};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::cluster::space::{SpaceEstimate, growth, growth_by};
@@ -153,7 +153,7 @@ impl<'a> RewindSteps<'a> {
         }
         let keyring = &encryption.keyring;
         let destroyed_max = self.target.destroyed_max;
-        Ok(RewindPlan::new(Facts { scope, keyring, keys, destroyed_max }))
+        Ok(RewindPlan::new(RewindInput { scope, keyring, keys, destroyed_max }))
     }
 
     /// Estimates the space that the rewind needs. Refuses if the newer values could not be saved.

@@ -1,6 +1,6 @@
 use etcd_sync_core::etcd::request::Op;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_model::rewind::{Facts, RewindPlan, Stored};
+use etcd_sync_model::rewind::{RewindInput, RewindPlan, Stored};
 use etcd_sync_undo_log::{EarlierValue, Moment, Version};
 
 use super::*;
@@ -14,7 +14,7 @@ fn changed(earlier: Option<KeyValue>, now: Option<KeyValue>) -> (Bytes, EarlierV
 }
 
 fn plan(keys: Vec<(Bytes, EarlierValue, Stored)>, destroyed_max: u64) -> RewindPlan {
-    RewindPlan::new(Facts { scope: &scope(), keyring: &Keyring::none(), keys, destroyed_max })
+    RewindPlan::new(RewindInput { scope: &scope(), keyring: &Keyring::none(), keys, destroyed_max })
 }
 
 fn names(keys: &[Bytes]) -> Vec<&str> {
