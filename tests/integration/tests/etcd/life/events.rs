@@ -186,13 +186,16 @@ impl Life {
         Ok(())
     }
 
-    /// Deletes one key that both clusters have, and edits another.
-    async fn damage(&mut self, site: Name) -> Result<()> {
+    /// Deletes one key that both clusters have, and edits another. Returns the deleted key and its value.
+    async fn damage(&mut self, site: Name) -> Result<(String, String)> {
         let first = self.random.range(0..BULK_KEYS);
         let shared = self.model.users_data().keys().filter(|key| self.model.clusters[site].data.contains_key(*key));
         let shared: Vec<String> = shared.rev().cloned().collect();
-        self.delete(site, &shared[first % 4]).await?;
-        self.put(site, &shared[4 + first % 4]).await
+        let deleted = &shared[first % 4];
+        let value = self.model.clusters[site].data[deleted].clone();
+        self.delete(site, deleted).await?;
+        self.put(site, &shared[4 + first % 4]).await?;
+        Ok((deleted.clone(), value))
     }
 
     async fn compact(&mut self, site: Name) -> Result<()> {
@@ -338,9 +341,11 @@ impl Life {
     async fn fail_over(&mut self, outage: Outage, loses_writes: bool) -> Result<()> {
         let (primary, standby) = (self.model.serving, self.model.other());
         self.model.is_replicating = false;
+        let mut repairable = None;
         if let Outage::Neglect { compact } = outage {
             self.operator.stop(|_, _| true).await?;
-            self.damage(standby).await?;
+            let deleted = self.damage(standby).await?;
+            repairable = (!compact).then_some(deleted);
             self.model.is_switch_unproved = true;
             if compact {
                 self.compact(standby).await?;
@@ -356,6 +361,11 @@ impl Life {
         };
         let step = self.await_advice(&format!("If {} is down", self.sites[primary].endpoint())).await?;
         let document = self.complete(self.arguments(&step)?, matches!(outage, Outage::Neglect { .. })).await?;
+        // The failover repairs a deletion that the standby's history still has.
+        if let Some((key, value)) = repairable {
+            self.model.clusters[standby].unshared.remove(&key);
+            self.model.clusters[standby].data.insert(key, value);
+        }
         check_switch(&self.model, &document)?;
         self.record_promotion(users).await
     }
