@@ -150,6 +150,6 @@ async fn failover_stops_remaining_links_after_older_release_promoted_only_one() 
 async fn saved_values_are_restored_to_a_cluster_that_the_first_release_promoted() -> Result<()> {
     let link = replay(FIRST, "switched-over").await?;
     link.standby.put(link.keys.saved_entry(UNREPLICATED.as_bytes()), "saved").await?;
-    Build::current()?.json(&link, "restore", &["--saved", "--yes"]).await?;
+    Build::current()?.json(&link, "restore", &["--saved", "--yes", "--other-values=restore"]).await?;
     ensure_value(&link.standby, UNREPLICATED, "saved").await
 }
