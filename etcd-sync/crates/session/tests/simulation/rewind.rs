@@ -163,15 +163,6 @@ impl World {
         if earlier.values().any(|value| value.is_displaced) {
             self.counts.hit("rewind of a displaced value");
         }
-        for (key, value) in &earlier {
-            if value.version.is_none() && self.lost.contains(key) && self.standby.get(key).is_some() {
-                self.counts.hit(regressions::REPLACED_NEWER_COPY);
-            }
-            let is_suspected = self.standby.changes(&keys.edited_entry(key)).next().is_some();
-            if is_suspected && self.standby.changes(key).all(|revision| self.is_own_revision(revision)) {
-                self.counts.hit(regressions::MISSED_BY_AUDIT);
-            }
-        }
         let present = |(key, value): (Bytes, _)| {
             let waiting = standby.get(&keys.waiting_entry(&key)).map(|kv| KeyValue { key: key.clone(), ..kv.clone() });
             let stored = Stored { live: standby.get(&key).cloned(), waiting, is_local: recorder.is_local(&key) };

@@ -516,26 +516,13 @@ impl World {
                     watch.rest = events.split_off(1);
                 }
                 let (previous, complete) = (model.previous(&events), watch.rest.is_empty());
-                if side == Side::Primary {
-                    events.iter().for_each(|event| self.count_outdated_listing(event));
-                }
-                self.daemons[index].handle(self.now, Input::Events { side, events, previous, complete });
+                daemon.handle(self.now, Input::Events { side, events, previous, complete });
             }
             None => {
                 let revision = model.revision;
                 watch.next = revision + 1;
                 daemon.handle(self.now, Input::Progress { side, revision });
             }
-        }
-    }
-
-    fn count_outdated_listing(&mut self, event: &Event) {
-        if let Event::Put(KeyValue { key, value, .. }) = event
-            && self.is_in_local_ledger(key)
-            && self.standby.get(key).is_some_and(|kv| self.is_own_revision(kv.mod_revision))
-            && self.waits(key, value)
-        {
-            self.counts.hit(regressions::WAITS_WHILE_LISTED);
         }
     }
 
@@ -567,23 +554,11 @@ impl World {
                 // key.
                 *self.cleared.entry(key.clone()).or_default() += 1;
             }
-            let is_deletion = matches!(op, Op::Delete { .. });
-            self.counts.end(
-                regressions::UNLISTED_JOB_EDITED,
-                op.key(),
-                is_deletion && self.primary.get(op.key()).is_some(),
-            );
-            self.counts.end(
-                regressions::RESTORED_OVER_REPLACEMENT,
-                op.key(),
-                is_deletion && after.phase != Phase::Streaming,
-            );
             match op {
                 Op::Delete { key } if *key == self.daemons[0].keys.verdict => self.last_comparison = None,
                 Op::Put { key, .. } if self.waiting_key(key).is_some() => self.on_waiting(key),
                 Op::Put { key, value, .. } if self.scope.in_scope(key) => {
                     self.assert_may_be_live(key, value);
-                    self.counts.end(regressions::RESTORED_BEFORE_WAITING, key, false);
                     let had_waited =
                         || self.standby.at(&self.daemons[0].keys.waiting_entry(key), reply.revision - 1).is_some();
                     if objects::claim_of(value).is_some() && had_waited() {
@@ -814,7 +789,6 @@ impl World {
     fn on_waiting(&mut self, entry: &Bytes) {
         self.counts.hit("value waits");
         let key = self.waiting_key(entry).expect("the entry has the waiting prefix");
-        self.counts.end(regressions::RESTORED_BEFORE_WAITING, &key, true);
         if self.standby.get(entry).is_some_and(|kv| objects::claim_of(&kv.value).is_some()) {
             self.counts.hit("waits with its owner");
         }
@@ -970,9 +944,6 @@ impl World {
         self.serial += 1;
         let op = Op::Put { key: key.clone(), value: objects::edited(value, marked, self.serial), lease: 0 };
         self.trace(std::slice::from_ref(&op), || format!("standby {}: foreign", self.standby.revision + 1));
-        if objects::is_job(&key) && self.local.contains(&key) && !self.is_in_local_ledger(&key) {
-            self.counts.begin(regressions::UNLISTED_JOB_EDITED, &key);
-        }
         self.forget_writes(&key);
         self.standby.write(vec![op]);
         self.edited.insert(key);
@@ -1010,12 +981,6 @@ impl World {
         }
         // The restored value may itself be an unnoticed edit, which a session must then repair.
         let revision = self.checkpoint().map_or(0, |record| record.revision.get());
-        if self.primary.at(&key, revision).is_none() {
-            self.counts.begin(regressions::RESTORED_BEFORE_WAITING, &key);
-            if touch == DamageKind::Replaced {
-                self.counts.begin(regressions::RESTORED_OVER_REPLACEMENT, &key);
-            }
-        }
         let matches_primary =
             self.primary.at(&key, revision).map(|kv| &kv.value) == self.standby.get(&key).map(|kv| &kv.value);
         if matches_primary {
@@ -1223,9 +1188,6 @@ impl World {
     /// Forgets a key's writes after another client changed it, so that a repair does not count as a duplicate.
     fn forget_writes(&mut self, key: &Bytes) {
         self.written.retain(|(written, _)| written != key);
-        if self.repeated.iter().any(|(repeated, _)| repeated == key) {
-            self.counts.begin(regressions::LATE_REPAIR, key);
-        }
         self.repeated.retain(|(repeated, _)| repeated != key);
     }
 
@@ -1235,9 +1197,7 @@ impl World {
         }
         let sent = self.stale.swap_remove(self.random.below(self.stale.len() as u64) as usize);
         let is_repeated = pairs(&sent).any(|pair| self.repeated.contains(&pair));
-        let restored: Vec<Bytes> = pairs(&sent).map(|(key, _)| key).filter(|key| self.lost.contains(key)).collect();
         let reply = self.apply(&sent);
-        restored.iter().for_each(|key| self.counts.end(regressions::LATE_REPAIR, key, reply.succeeded));
         // A late duplicate could overwrite newer values.
         assert!(!(is_repeated && reply.succeeded), "what was sent again was applied a second time: {sent:?}");
         self.counts.hit(if reply.succeeded { "stale commit" } else { "stale commit refused" });
