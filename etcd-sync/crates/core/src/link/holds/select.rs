@@ -11,7 +11,7 @@ use crate::scope::Scope;
 use crate::scope::controllers::Controller;
 
 /// Maximum number of holds of one link.
-pub const HOLDS_MAX: usize = 2_000;
+pub const HOLDS_MAX: usize = 5_000;
 /// How long a hold outlives the primary's Lease. Some controllers delete theirs whenever they exit.
 pub const RETENTION_MS: u64 = 24 * 60 * 60 * 1_000;
 
