@@ -115,8 +115,6 @@ impl RejoinCommand<'_> {
             scope.decide_kv(kv) == ScopeDecision::InScope
                 && !content::is_filtered(scope, &kinds, &encryption.keyring, kv)
         };
-        let bulk = scope.bulk_out_of_scope();
-        let ranges = Vec::from_iter(scope.ranges().iter().flat_map(|range| range.without(&bulk)));
-        Ok(!Scan::objects(&pair.standby, encryption, ranges, PAGE).any(is_data).await?)
+        Ok(!Scan::objects(&pair.standby, encryption, scope.scanned_ranges(), PAGE).any(is_data).await?)
     }
 }

@@ -105,8 +105,7 @@ impl Changes<'_> {
         let mut keys = BTreeSet::new();
         let Pair { standby, keys: state, .. } = self.pair;
         self.add_changed(Vec::from_iter(waiting_keys(standby, state).await?), applied, &mut keys).await?;
-        let bulk = self.scope.bulk_out_of_scope();
-        for range in self.scope.ranges().iter().flat_map(|range| range.without(&bulk)) {
+        for range in self.scope.scanned_ranges() {
             let mut pages = standby.pages(ReadRange { range, limit: KEYS_PAGE, keys_only: true, revision: 0 });
             while let Some(page) = pages.next().await.context("the standby cannot be read")? {
                 let in_scope = page.kvs.into_iter().filter(|kv| kv.lease == 0 && self.scope.in_scope(&kv.key));

@@ -97,7 +97,7 @@ impl Rejoin<'_> {
         };
         let mut activated = BTreeMap::from_iter(activated.into_iter().map(|kv| (kv.key.clone(), kv)));
         let mut removal = Removal::default();
-        self.pages(scope.ranges(), async |mut chunk| {
+        self.pages(&scope.scanned_ranges(), async |mut chunk| {
             chunk.lead.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
             chunk.follow.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
             chunk.follow.iter().for_each(|kv| drop(activated.remove(&kv.key)));

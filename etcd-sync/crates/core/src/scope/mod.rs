@@ -291,8 +291,19 @@ impl Scope {
         &self.ranges
     }
 
-    /// The ranges of Events and pods, unless a rule may include some. They are often most of the data, so walks skip
-    /// them.
+    /// The sorted ranges that a scan of the scope reads: all but [`Scope::bulk_out_of_scope`].
+    pub fn scanned_ranges(&self) -> Vec<KeyRange> {
+        self.scanned_ranges_with(|_| false)
+    }
+
+    /// Like [`Scope::scanned_ranges`], with the skipped ranges that the caller needs anyway.
+    pub fn scanned_ranges_with(&self, is_needed: impl Fn(&KeyRange) -> bool) -> Vec<KeyRange> {
+        let mut skipped = self.bulk_out_of_scope();
+        skipped.retain(|range| !is_needed(range));
+        self.ranges.iter().flat_map(|range| range.without(&skipped)).collect()
+    }
+
+    /// The ranges of Events and pods, unless a rule may include some. They are often most of the data.
     pub fn bulk_out_of_scope(&self) -> Vec<KeyRange> {
         let overriding = self.rules.iter().filter(|rule| rule.includes() && rule.is_explicit_at(MatchLevel::Resource));
         let included: Vec<KeyRange> = overriding.flat_map(|rule| self.ranges_of(rule)).collect();

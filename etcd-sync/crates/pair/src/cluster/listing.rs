@@ -25,9 +25,7 @@ pub struct Listing<'a> {
 
 impl<'a> Listing<'a> {
     pub fn new(etcd: &'a Etcd, scope: &'a Scope, revision: Revision) -> Self {
-        let bulk = scope.bulk_out_of_scope();
-        let ranges = scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect();
-        Listing::of_ranges(etcd, Some(scope), ranges, revision)
+        Listing::of_ranges(etcd, Some(scope), scope.scanned_ranges(), revision)
     }
 
     fn of_ranges(etcd: &'a Etcd, scope: Option<&'a Scope>, mut ranges: Vec<KeyRange>, revision: Revision) -> Self {

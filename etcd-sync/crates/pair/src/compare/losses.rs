@@ -87,7 +87,8 @@ impl<'a> LossScan<'a> {
     ) -> Result<(), E> {
         let classifier = &self.classifier;
         let waiting = waiting_values(&self.pair.standby, &self.pair.keys).await?;
-        self.pages(classifier.scope.ranges(), |mut chunk| {
+        let ranges = classifier.scope.scanned_ranges_with(|range| waiting.iter().any(|kv| range.contains(&kv.key)));
+        self.pages(&ranges, |mut chunk| {
             let mut reported = HashSet::new();
             let first = waiting.partition_point(|kv| kv.key < chunk.range.start);
             for kv in waiting[first..].iter().take_while(|kv| chunk.range.contains(&kv.key)) {

@@ -35,9 +35,7 @@ pub async fn count(pair: &Pair, scope: &Scope, encryption: &Encryption, start: &
     {
         counter.set_pending_request(request.evidence);
     }
-    let bulk = scope.bulk_out_of_scope();
-    let ranges: Vec<_> = scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect();
-    let mut pages = Scan::keys(&pair.standby, ranges.clone(), PAGE_KEYS);
+    let mut pages = Scan::keys(&pair.standby, scope.scanned_ranges(), PAGE_KEYS);
     while let Some(page) = pages.next().await? {
         let keys: Vec<Bytes> =
             page.kvs.into_iter().filter(|kv| counter.count_standby_key(kv)).map(|kv| kv.key).collect();
@@ -50,7 +48,7 @@ pub async fn count(pair: &Pair, scope: &Scope, encryption: &Encryption, start: &
             }
         }
     }
-    let mut pages = Scan::keys(&pair.primary, ranges, PAGE_KEYS);
+    let mut pages = Scan::keys(&pair.primary, scope.scanned_ranges(), PAGE_KEYS);
     while counter.needs_primary_keys()
         && let Some(page) = pages.next().await?
     {

@@ -114,8 +114,7 @@ impl ReplacementSearch<'_> {
     fn ranges(self, is_copy: bool) -> Vec<KeyRange> {
         let ReplacementSearch { scope, start, .. } = self;
         if is_copy || self.is_full || !start.carried.collisions.is_empty() {
-            let bulk = scope.bulk_out_of_scope();
-            return scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect();
+            return scope.scanned_ranges();
         }
         let removable = start.waiting.keys().filter(|key| scope.is_removable(key));
         let directories: BTreeSet<&[u8]> = removable.filter_map(|key| directory_of(scope, key)).collect();

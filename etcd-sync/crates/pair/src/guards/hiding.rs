@@ -180,8 +180,8 @@ impl Guards<'_> {
             Some([prefix.as_bytes(), resource_of(relative)?, b"/"].concat())
         };
         let end_of = |key: &[u8]| directory(key).map_or_else(|| successor(key), |directory| prefix_end(&directory));
-        let bulk = scope.bulk_out_of_scope();
-        let ranges = scope.ranges_below("").iter().flat_map(|range| range.without(&bulk)).collect();
+        let mut ranges = scope.scanned_ranges();
+        ranges.retain(|range| scope.split(&range.start).is_some());
         let firsts = first_keys(self.etcd, ranges, end_of, RESOURCES_MAX).await?;
         let mut scans = Vec::new();
         for directory in firsts.iter().filter_map(|first| directory(first)) {

@@ -108,9 +108,7 @@ impl StandbyState {
     /// The sorted ranges that a walk reads. Large ranges that are out of scope are skipped, unless a value of an
     /// earlier scope waits there.
     pub(super) fn ranges(&self, scope: &Scope) -> Vec<KeyRange> {
-        let mut bulk = scope.bulk_out_of_scope();
-        bulk.retain(|range| self.waiting.within(range).next().is_none());
-        scope.ranges().iter().flat_map(|range| range.without(&bulk)).collect()
+        scope.scanned_ranges_with(|range| self.waiting.within(range).next().is_some())
     }
 
     /// Ends the session if the standby has too many local keys or waiting values.
