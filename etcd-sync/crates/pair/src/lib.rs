@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod compare;
 pub mod copy;
 pub mod damage;
+mod definitions;
 pub mod dependents;
 pub mod direction;
 pub mod guards;

@@ -3,14 +3,22 @@
 use common_etcd::{Error, Etcd, MAX_RESPONSE_BYTES, RangeStreams};
 use etcd_sync_config::Config;
 use etcd_sync_config::reads::pace::{ReadCost, ReadThrottle};
+use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::etcd::request::Page;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::{Chunk, ReadTicket, Walk};
 use tokio::task::JoinSet;
 
 /// Twice the target page size. A larger page is read again with fewer keys.
 const PAGE_BYTES_MAX: usize = 4 << 20;
+
+/// The ranges for [`Pair::walk`]. They include the pods and Events, because the standby's own can be orphans or
+/// dependents of copies.
+pub fn walked_ranges(scope: &Scope) -> Vec<KeyRange> {
+    [scope.scanned_ranges(), scope.bulk_out_of_scope()].concat()
+}
 
 /// A walk over both clusters.
 pub struct Chunks<'a> {
@@ -21,6 +29,8 @@ pub struct Chunks<'a> {
     pace: ReadThrottle<'a>,
     /// The cost of the last chunk.
     uncharged: ReadCost,
+    /// The ranges in which the primary is not read, and seems to have no keys.
+    standby_only: Vec<KeyRange>,
 }
 
 impl Chunks<'_> {
@@ -51,6 +61,12 @@ impl Chunks<'_> {
 
     fn start_reads(&mut self) {
         while let Some((ticket, request)) = self.walk.next_read() {
+            let is_skipped = |skipped: &KeyRange| skipped.clone().span(request.range.clone()) == *skipped;
+            if ticket.side == Side::Primary && self.standby_only.iter().any(is_skipped) {
+                let empty = Page { kvs: Vec::new(), more: false, count: 0, revision: request.revision };
+                self.reads.spawn(std::future::ready((ticket, Ok(empty))));
+                continue;
+            }
             let etcd = self.pair.etcd(ticket.side).clone();
             let bytes_max = if request.limit > 1 { PAGE_BYTES_MAX } else { MAX_RESPONSE_BYTES };
             let streams = self.streams.clone();
@@ -87,13 +103,17 @@ impl Pair {
 
     /// Passes each chunk to `each`, with the number of scanned keys and the estimated total. Returns `Ok(false)` if the
     /// revision is compacted; continue after [`Walk::rebase`]. `pace` replaces [`ReadThrottle::shared`].
+    ///
+    /// `walk` must cover parts of the [`walked_ranges`]. Chunks lack the primary's [`Scope::bulk_out_of_scope`].
     pub async fn walk(
         &self,
+        scope: &Scope,
         walk: &mut Walk,
         pace: Option<ReadThrottle<'_>>,
         mut each: impl FnMut(Chunk, (u64, u64)),
     ) -> Result<bool, Error> {
         let mut chunks = self.chunks(walk);
+        chunks.standby_only = scope.bulk_out_of_scope();
         if let Some(pace) = pace {
             chunks.pace = pace;
         }
@@ -125,6 +145,7 @@ impl Pair {
             streams: RangeStreams::default(),
             pace: ReadThrottle::shared(),
             uncharged: ReadCost::default(),
+            standby_only: Vec::new(),
         }
     }
 

@@ -18,6 +18,7 @@ use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::cluster::directories::{directory_end, first_keys};
 use etcd_sync_pair::cluster::distribution;
 use etcd_sync_pair::cluster::prefixes::COMPACTOR;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::{from_same_primary, is_streaming, other_ranges};
 use futures_util::TryStreamExt;
@@ -88,16 +89,14 @@ async fn count_filtered_keys(
     let mut fact = FilteredFact::default();
     let mut candidates = Candidates::new(scope);
     let mut unexplained = Unexplained::new(scope);
-    let bulk = scope.bulk_out_of_scope();
-    for range in scope.ranges().iter().flat_map(|range| range.without(&bulk)) {
-        let mut pages = primary.pages(ReadRange { range, limit: PAGE, keys_only: true, revision: 0 });
-        while let Some(page) = pages.next().await? {
-            page.kvs
-                .iter()
-                .filter_map(|kv| cause(scope, kv))
-                .for_each(|cause| *fact.counts.entry(cause).or_default() += 1);
-            page.kvs.iter().for_each(|kv| candidates.add(kv));
-            page.kvs.iter().for_each(|kv| unexplained.add(kv));
+    let mut pages = Scan::keys(primary, scope.scanned_ranges(), PAGE);
+    while let Some(page) = pages.next().await? {
+        for kv in &page.kvs {
+            if let Some(cause) = cause(scope, kv) {
+                *fact.counts.entry(cause).or_default() += 1;
+            }
+            candidates.add(kv);
+            unexplained.add(kv);
         }
     }
     fact.counts.extend(candidates.count(primary, encryption).await?);

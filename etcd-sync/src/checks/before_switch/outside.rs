@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 
 use common_kms::Encryption;
 use common_text::first;
-use etcd_sync_core::etcd::kv::KeyRange;
-use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
@@ -14,19 +13,17 @@ use etcd_sync_model::compare::conflicts::{ExternalResources, may_act_outside, ne
 use etcd_sync_model::compare::profiled::without_profile;
 use etcd_sync_model::findings::{Checked, Report, WarningId};
 use etcd_sync_model::read_error::ReadError;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::guards::hiding::read_access;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::sources::samples::Sample;
 use etcd_sync_pair::record::snapshot::{RecordError, applied_scope};
-use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::SwitchObservation;
 use super::context::SwitchContext;
 
-/// The page size, in keys.
-const PAGE: i64 = 1_000;
-/// Resources that are read concurrently.
-const RESOURCES_AT_ONCE: usize = 128;
+/// Keys in the first page of each resource.
+const PAGE: i64 = 100;
 /// Maximum number of resources in the list. `etcd-sync plan --verbose` lists all.
 const NAMED_MAX: usize = 10;
 
@@ -90,22 +87,19 @@ async fn count_objects(
             Some((format!("{prefix}{}/", sample.resource), needs_value(&name)))
         })
         .collect();
-    let pages = resources.into_iter().map(|(resource, values)| {
-        let range = KeyRange::prefix(resource.as_bytes());
-        standby.pages(ReadRange { range, limit: PAGE, keys_only: !values, revision: 0 }).into_stream()
-    });
-    let mut pages = stream::iter(pages).flatten_unordered(RESOURCES_AT_ONCE);
-    while let Some(page) = pages.try_next().await? {
-        encryption.unwrap_keys(&page.kvs).await;
-        for kv in page.kvs.iter().filter(|kv| scope.in_scope(&kv.key) && !scope.is_deferred(&kv.key)) {
-            let Some(name) = scope.split(&kv.key).and_then(|(_, relative)| ObjectKey::parse(relative)) else {
-                continue;
-            };
-            // The encryption check reports values that cannot be decrypted.
-            let plain = encryption.keyring.decrypt(&kv.key, &kv.value).unwrap_or_default();
-            found.add_live_object(scope.profiles(), &kv.key, &name, &plain);
-        }
-    }
+    let ranges = |with_values: bool| {
+        let selected = resources.iter().filter(|(_, needs_values)| *needs_values == with_values);
+        Vec::from_iter(selected.map(|(resource, _)| KeyRange::prefix(resource.as_bytes())))
+    };
+    let mut add = |kv: KeyValue| {
+        let is_live_copy = scope.in_scope(&kv.key) && !scope.is_deferred(&kv.key);
+        let Some(name) = scope.object_key(&kv.key).filter(|_| is_live_copy) else { return };
+        // The encryption check reports values that cannot be decrypted.
+        let plain = encryption.keyring.decrypt(&kv.key, &kv.value).unwrap_or_default();
+        found.add_live_object(scope.profiles(), &kv.key, &name, &plain);
+    };
+    Scan::keys(standby, ranges(false), PAGE).for_each_unordered(&mut add).await?;
+    Scan::objects(standby, encryption, ranges(true), PAGE).for_each_unordered(&mut add).await?;
     let mut unknown: BTreeSet<String> =
         samples.iter().filter_map(|sample| without_profile(scope, sample.key.as_bytes())).collect();
     if !unknown.is_empty() && !scope.pod_rules().runs_all() {

@@ -31,7 +31,7 @@ pub async fn read(context @ SwitchContext { options, pair, .. }: &SwitchContext<
             if claims.pod_directories().is_empty() {
                 return Ok(VolumePods::default());
             }
-            context.read(&[side], limit, retry_broken(|| reader.pods(pair.etcd(side), claims))).await
+            context.read(&[side], limit, retry_broken(|| reader.likely_pods(pair.etcd(side), claims))).await
         };
         let (primary, standby) = tokio::join!(read(Side::Primary), read(Side::Standby));
         Sides { primary, standby: standby.map(VolumePods::started) }.map(Observed::from)

@@ -85,7 +85,9 @@ impl<'a> Search<'a> {
                 encryption.unwrap_keys(&[primary, standby].concat()).await;
             }
             let record = read_snapshot(&pair.standby, &pair.keys).await?;
-            let planning = Planning::start(config, pair, encryption, &record, ConflictsFact::EXAMPLES, None).await?;
+            let mut planning =
+                Planning::start(config, pair, encryption, &record, ConflictsFact::EXAMPLES, None).await?;
+            Box::pin(planning.read_definitions(pair)).await?;
             Ok(Mutex::new((planning, Bytes::new())))
         };
         Search { state: run(context, Box::pin(start)).await }

@@ -1,6 +1,6 @@
 //! Starts trial pods, which prove that the standby can schedule the workloads and pull their images.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 use super::report::{Part, PartName, Trial};
 use super::trial::{part, trial, without_api_server};
-use crate::kubernetes::placement::trial_pod::{TrialResult, distinct, trial_pod};
+use crate::kubernetes::placement::trial_pod::{TrialResult, is_distinct, trial_pod};
 use crate::kubernetes::placement::{Objects, Template};
 use crate::switch::Context;
 
@@ -71,12 +71,18 @@ pub async fn pods(context: &Context<'_>, limit: Duration) -> Part {
 async fn read(Context { pair, scope, encryption, .. }: &Context<'_>) -> Result<(Vec<Template>, bool)> {
     let scope = &applied_scope(&pair.standby, &pair.keys, scope).await?;
     let objects = Objects { etcd: &pair.standby, scope, encryption };
-    let (mut templates, has_autoscaler, on_primary) =
-        tokio::try_join!(objects.templates(), objects.has_autoscaler(), unready_on_primary(&pair.standby, &pair.keys))?;
-    // Without the record, no synchronizer has seen a workload on the primary.
-    templates
-        .retain(|template| on_primary.as_ref().is_some_and(|unready| !unready.had_at_most(&template.workload.uid, 0)));
-    Ok((distinct(templates, &objects.accounts_without_pull_secrets().await?), has_autoscaler))
+    let (accounts, has_autoscaler, on_primary) = tokio::try_join!(
+        objects.accounts_without_pull_secrets(),
+        objects.has_autoscaler(),
+        unready_on_primary(&pair.standby, &pair.keys)
+    )?;
+    let mut tried = HashSet::new();
+    let select = |template: Template| {
+        // Without the record, no synchronizer has seen a workload on the primary.
+        let was_ready = on_primary.as_ref().is_some_and(|unready| !unready.had_at_most(&template.workload.uid, 0));
+        (was_ready && is_distinct(&template, &accounts, &mut tried)).then_some(template)
+    };
+    Ok((objects.templates(select).await?, has_autoscaler))
 }
 
 /// Creates a pod, waits for its result, and deletes it.

@@ -10,9 +10,8 @@ use anyhow::{Context, Result, bail};
 use common_text::style::Palette;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::pods::PodList;
-use etcd_sync_core::walk::Walk;
 use etcd_sync_model::findings::Level;
-use etcd_sync_pair::copy::plan::{Planning, walk_options};
+use etcd_sync_pair::copy::plan::Planning;
 use etcd_sync_pair::copy::replacements::ReplacementSearch;
 use etcd_sync_pair::copy::{overwrites, start};
 use etcd_sync_pair::guards::pods::namespaces_of_both;
@@ -86,9 +85,8 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
         .await
         .context("the plan is incomplete")?;
     planning.scope = Arc::new(Arc::unwrap_or_clone(planning.scope).with_definitions(start.guards.definitions.clone()));
-    let mut walk = Walk::new(planning.scope.ranges(), walk_options());
     // The preflight has already unwrapped the KMS data keys of its samples.
-    pair.walk(&mut walk, None, |chunk, _| planning.add_chunk(chunk)).await.context("the plan is incomplete")?;
+    Box::pin(planning.add_scope(&pair)).await.context("the plan is incomplete")?;
     let Planning { mut plan, scope, .. } = planning;
     let conflicts = plan.take_conflicts(&scope, served.as_ref());
     let (leases, _) = holds::leases(&pair.primary, &scope).await.context("the plan is incomplete")?;

@@ -33,6 +33,8 @@ pub struct Template {
     pub spec: PodSpec,
     /// For a StatefulSet whose pods should all be replaced, the revision of the new ones.
     pub update_revision: Option<String>,
+    /// The number of its pods according to its status, without the finished and terminating ones.
+    pub reported_pods: u64,
 }
 
 /// The objects of one cluster.
@@ -44,8 +46,9 @@ pub struct Objects<'a> {
 }
 
 impl Objects<'_> {
-    /// The synchronized workloads whose pods start only at a promotion.
-    pub async fn templates(&self) -> Result<Vec<Template>, Error> {
+    /// Passes the synchronized workloads whose pods start only at a promotion to `select`. A template is large, so it
+    /// should keep few.
+    pub async fn templates<T>(&self, mut select: impl FnMut(Template) -> Option<T>) -> Result<Vec<T>, Error> {
         let ranges = DIRECTORIES.map(|directory| self.scope.ranges_below(directory)).concat();
         let template = |stored: KeyValue| {
             let workload = Workload::decode(&self.encryption.keyring, &stored).filter(|one| one.wanted > 0)?;
@@ -55,11 +58,12 @@ impl Objects<'_> {
                 && object.pointer("/spec/updateStrategy/rollingUpdate/partition").is_none_or(|first| first == 0);
             let update_revision = status["updateRevision"].as_str().filter(|_| is_rolling).map(str::to_owned);
             let spec = PodSpec::deserialize(object.pointer("/spec/template/spec")?).ok()?;
-            Some(Template { workload, spec, update_revision })
+            let pods = if workload.kind == "DaemonSet" { "currentNumberScheduled" } else { "replicas" };
+            Some(Template { workload, spec, update_revision, reported_pods: status[pods].as_u64().unwrap_or(0) })
         };
         let is_due = |stored: &KeyValue| self.scope.in_scope(&stored.key) && self.starts_at_promotion(&stored.key);
         let all = Scan::objects(self.etcd, self.encryption, ranges, PAGE);
-        all.filter_map(|stored| Some(stored).filter(is_due).and_then(template)).await
+        all.filter_map(|stored| Some(stored).filter(is_due).and_then(template).and_then(&mut select)).await
     }
 
     /// The ServiceAccounts that are known to give their pods no pull secret, as `NAMESPACE/NAME`.

@@ -23,17 +23,17 @@ pub enum TrialResult {
     Sound,
 }
 
-/// Selects the workloads that have an image, pull secrets or demands on a node that no earlier one has.
-pub fn distinct(templates: Vec<Template>, accounts_without_secrets: &HashSet<String>) -> Vec<Template> {
-    let mut tried = HashSet::new();
-    let is_new = |Template { workload, spec, .. }: &Template| {
-        let secrets = pull_secrets(&workload.namespace, spec, accounts_without_secrets);
-        let pulls = all_containers(spec).map(|container| json!([container.image, secrets]));
-        let affinity = spec.affinity.as_ref().map(|all| &all.node_affinity);
-        let demands = json!([spec.node_name, spec.node_selector, affinity, spec.tolerations, nodes::requests(spec)]);
-        pulls.chain([demands]).filter(|trial| tried.insert(trial.to_string())).count() > 0
-    };
-    templates.into_iter().filter(is_new).collect()
+/// Whether a workload has an image, pull secrets or demands on a node that are not in `tried` yet. Adds them.
+pub fn is_distinct(
+    Template { workload, spec, .. }: &Template,
+    accounts_without_secrets: &HashSet<String>,
+    tried: &mut HashSet<String>,
+) -> bool {
+    let secrets = pull_secrets(&workload.namespace, spec, accounts_without_secrets);
+    let pulls = all_containers(spec).map(|container| json!([container.image, secrets]));
+    let affinity = spec.affinity.as_ref().map(|all| &all.node_affinity);
+    let demands = json!([spec.node_name, spec.node_selector, affinity, spec.tolerations, nodes::requests(spec)]);
+    pulls.chain([demands]).filter(|trial| tried.insert(trial.to_string())).count() > 0
 }
 
 /// The pod that tries a workload. It has only the fields that the scheduling, the pull and admission policies need. It has

@@ -7,17 +7,17 @@ use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_model::journal::VolumePods;
+use etcd_sync_pair::cluster::pod_families::visit_families;
 use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::pair::Pair;
-use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::plan::{Claims, Cordons, NODES, add_pod};
+use super::plan::{Claims, Cordons, NODES, add_pod, is_replica_without_claims};
 
-/// The objects in one request. A pod has about 10 KB.
+/// The volumes or nodes in the first request.
 const PAGE: i64 = 200;
 
-/// The namespaces whose pods are read at the same time.
-const CONCURRENT_READS: usize = 16;
+/// The pods in the first page of each namespace. A pod has about 10 KB.
+const PODS_PAGE: i64 = 20;
 
 /// Reads volumes, pods and nodes.
 #[derive(Clone, Copy)]
@@ -55,13 +55,24 @@ impl VolumeReader<'_> {
 
     /// The pods of a cluster that may use these claims. They are unknown if the etcd user may not read pods.
     pub async fn pods(self, etcd: &Etcd, claims: &Claims) -> Result<VolumePods, Error> {
-        let directories = claims.pod_directories();
-        let ranges: Vec<KeyRange> =
-            directories.iter().flat_map(|directory| self.scope.ranges_below(directory)).collect();
-        let reads = stream::iter(ranges).map(|range| self.pods_in(etcd, claims, range));
-        let parts: Vec<VolumePods> = reads.buffered(CONCURRENT_READS).try_collect().await?;
-        let incomplete = parts.iter().any(|part| part.incomplete);
-        Ok(VolumePods { pods: parts.into_iter().flat_map(|part| part.pods).collect(), unnamed: 0, incomplete })
+        let mut pods = VolumePods::default();
+        let add = |pod: KeyValue| add_pod(&mut pods, &self.encryption.keyring, claims, &pod);
+        let scan = Scan::objects(etcd, self.encryption, self.pod_ranges(claims), PODS_PAGE);
+        let outcome = Box::pin(scan.for_each_unordered(add)).await;
+        finish(pods, outcome)
+    }
+
+    /// Like [`VolumeReader::pods`], but reads only one replica of a Deployment that has no claims. That is enough for a
+    /// forecast, although a webhook could have added a claim to another replica.
+    pub async fn likely_pods(self, etcd: &Etcd, claims: &Claims) -> Result<VolumePods, Error> {
+        let keyring = &self.encryption.keyring;
+        let mut pods = VolumePods::default();
+        let add = |pod: &KeyValue| {
+            add_pod(&mut pods, keyring, claims, pod);
+            !is_replica_without_claims(keyring, pod)
+        };
+        let outcome = Box::pin(visit_families(etcd, self.encryption, self.pod_ranges(claims), |_| true, add)).await;
+        finish(pods, outcome)
     }
 
     pub async fn cordons(self, etcd: &Etcd) -> Result<Cordons, Error> {
@@ -71,13 +82,8 @@ impl VolumeReader<'_> {
         Ok(cordons)
     }
 
-    async fn pods_in(self, etcd: &Etcd, claims: &Claims, range: KeyRange) -> Result<VolumePods, Error> {
-        let mut pods = VolumePods::default();
-        match self.for_each(etcd, vec![range], |pod| add_pod(&mut pods, &self.encryption.keyring, claims, &pod)).await {
-            Ok(()) => Ok(pods),
-            Err(Error::PermissionDenied { .. }) => Ok(VolumePods::unknown()),
-            Err(error) => Err(error),
-        }
+    fn pod_ranges(self, claims: &Claims) -> Vec<KeyRange> {
+        claims.pod_directories().iter().flat_map(|directory| self.scope.ranges_below(directory)).collect()
     }
 
     async fn for_each(self, etcd: &Etcd, ranges: Vec<KeyRange>, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
@@ -87,4 +93,15 @@ impl VolumeReader<'_> {
         }
         Ok(())
     }
+}
+
+/// Sorts the pods that a read has found. They are incomplete if it was denied.
+fn finish(mut found: VolumePods, outcome: Result<(), Error>) -> Result<VolumePods, Error> {
+    match outcome {
+        Ok(()) => {}
+        Err(Error::PermissionDenied { .. }) => found.incomplete = true,
+        Err(error) => return Err(error),
+    }
+    found.pods.sort_by(|one, other| (&one.namespace, &one.name).cmp(&(&other.namespace, &other.name)));
+    Ok(found)
 }

@@ -67,6 +67,7 @@ mod rotated_key;
 mod round_trips;
 mod rules;
 mod runbook;
+mod scope_reads;
 mod screen;
 mod security;
 mod sites;

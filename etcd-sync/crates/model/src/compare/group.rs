@@ -11,11 +11,11 @@ pub struct Group {
 }
 
 impl Group {
-    /// Counts a key, and keeps it if it is among the first `keys_max`.
-    pub(crate) fn add(&mut self, keys_max: usize, key: impl FnOnce() -> String) {
+    /// Counts a key, and keeps it if it sorts among the first `keys_max`.
+    pub(crate) fn add(&mut self, keys_max: usize, key: String) {
         self.count += 1;
-        if self.keys.len() < keys_max {
-            self.keys.push(key());
-        }
+        let index = self.keys.partition_point(|other| *other <= key);
+        self.keys.insert(index, key);
+        self.keys.truncate(keys_max);
     }
 }

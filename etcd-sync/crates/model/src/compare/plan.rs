@@ -86,9 +86,9 @@ impl CopyPlan {
         }
     }
 
-    /// Loads the primary's CRDs from a chunk. Call this first, because some custom resources sort before their CRD.
-    pub fn load_crds(&mut self, chunk: &Chunk, scope: &Scope, decrypt: impl Fn(&KeyValue) -> Option<Bytes>) {
-        for kv in &chunk.lead {
+    /// Loads the primary's CRDs among these values. Call this first, because some custom resources sort before their CRD.
+    pub fn load_crds(&mut self, values: &[KeyValue], scope: &Scope, decrypt: impl Fn(&KeyValue) -> Option<Bytes>) {
+        for kv in values {
             let is_crd = content::crd_name(scope, &kv.key).is_some();
             if let Some(plain) = decrypt(kv).filter(|_| is_crd) {
                 self.kinds.learn(&plain);
@@ -142,6 +142,22 @@ impl CopyPlan {
             let primary_view = primary_object.as_ref().map(Decoded::view);
             self.conflicts.add_key(scope, key, action, primary_view, standby_object.map(Decoded::view));
         }
+    }
+
+    /// Adds keys of the primary that are filtered by their names, and counts `unlisted` others for the same reason as
+    /// the last.
+    pub fn add_filtered(&mut self, scope: &Scope, listed: &[KeyValue], unlisted: u64) {
+        for kv in listed {
+            self.on_primary(scope, kv, None, None);
+        }
+        if let Some(Decision::Out(reason)) = listed.last().map(|kv| scope.decide(&kv.key)) {
+            self.groups.entry((KeyOutcome::Filtered, filter_reason(reason))).or_default().count += unlisted;
+        }
+    }
+
+    /// The number of keys that each group names.
+    pub fn keys_max(&self) -> usize {
+        self.keys_max
     }
 
     /// Returns the conflicts and resets the collector. `served` lists the versions that the standby's API server
@@ -263,7 +279,7 @@ impl CopyPlan {
     }
 
     fn add(&mut self, outcome: KeyOutcome, reason: &str, kv: &KeyValue) {
-        self.groups.entry((outcome, reason.to_owned())).or_default().add(self.keys_max, || printable(&kv.key));
+        self.groups.entry((outcome, reason.to_owned())).or_default().add(self.keys_max, printable(&kv.key));
     }
 }
 

@@ -83,7 +83,7 @@ impl Collector {
         }
         let Some(name) = scope.object_key(key) else { return };
         let resource = name.resource_name();
-        self.found.now_local.entry(resource.clone()).or_default().objects.add(self.keys_max, || printable(key));
+        self.found.now_local.entry(resource.clone()).or_default().objects.add(self.keys_max, printable(key));
         self.copies.insert(header.uid.clone(), resource);
     }
 
@@ -91,7 +91,7 @@ impl Collector {
         let mut found = self.found.clone();
         for (key, owner) in &self.dependents {
             if let Some(resource) = self.copies.get(owner) {
-                found.now_local.entry(resource.clone()).or_default().dependents.add(self.keys_max, || key.clone());
+                found.now_local.entry(resource.clone()).or_default().dependents.add(self.keys_max, key.clone());
             }
         }
         found

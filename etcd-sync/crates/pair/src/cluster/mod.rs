@@ -9,6 +9,7 @@ pub mod history_size;
 pub mod listing;
 pub mod mirror;
 pub mod platform;
+pub mod pod_families;
 pub mod prefixes;
 pub mod read;
 pub mod reconnect;

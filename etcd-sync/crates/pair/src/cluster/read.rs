@@ -6,7 +6,10 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, prefix_end, printable, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::scope::STATE_ROOT;
-use futures_util::TryStreamExt;
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+/// The long ranges that [`Scan::for_each_unordered`] reads concurrently.
+const RANGES_AT_ONCE: usize = 16;
 
 /// Reads ranges one after the other, each with [`Etcd::pages`].
 pub struct Scan<'a> {
@@ -48,14 +51,33 @@ impl<'a> Scan<'a> {
             if let Some(pages) = &mut self.pages
                 && let Some(page) = pages.next().await?
             {
-                if let Some(encryption) = encryption {
-                    encryption.unwrap_keys(&page.kvs).await;
-                }
+                unwrap_keys(encryption, &page).await;
                 return Ok(Some(page));
             }
             let Some(range) = self.ranges.next() else { return Ok(None) };
             self.pages = Some(etcd.pages(ReadRange { range, limit, keys_only, revision }));
         }
+    }
+
+    /// Visits the keys of many ranges in any order. The first pages of all are read together, so the limit should be
+    /// small. Keys without values may lack their leases.
+    pub async fn for_each_unordered(self, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
+        let Scan { etcd, ranges, limit, keys_only, revision, encryption, .. } = self;
+        let request = |range: KeyRange| ReadRange { range, limit, keys_only, revision };
+        let mut first_pages = etcd.read_many(ranges.clone().map(request).collect());
+        let mut remainders = Vec::new();
+        for range in ranges {
+            let Some(page) = first_pages.try_next().await? else { break };
+            remainders.extend(page.rest(range).map(|rest| etcd.pages(request(rest)).into_stream()));
+            unwrap_keys(encryption, &page).await;
+            page.kvs.into_iter().for_each(&mut visit);
+        }
+        let mut pages = stream::iter(remainders).flatten_unordered(RANGES_AT_ONCE).boxed();
+        while let Some(page) = pages.try_next().await? {
+            unwrap_keys(encryption, &page).await;
+            page.kvs.into_iter().for_each(&mut visit);
+        }
+        Ok(())
     }
 
     /// Collects the results of `select`, and keeps only one page in memory.
@@ -88,6 +110,12 @@ impl<'a> Scan<'a> {
     /// Whether any key matches.
     pub async fn any(self, matches: impl Fn(&KeyValue) -> bool) -> Result<bool, Error> {
         Ok(self.find_map(move |kv| matches(kv).then_some(())).await?.is_some())
+    }
+}
+
+async fn unwrap_keys(encryption: Option<&Encryption>, page: &Page) {
+    if let Some(encryption) = encryption {
+        encryption.unwrap_keys(&page.kvs).await;
     }
 }
 

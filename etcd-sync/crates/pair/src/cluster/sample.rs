@@ -54,7 +54,9 @@ pub async fn read_sample(
 ) -> Result<Vec<KeyValue>, Error> {
     let range_of = |key: &[u8]| Some(KeyRange::prefix(&[prefix.as_bytes(), resource(prefix, key)?, b"/"].concat()));
     let end_of = |key: &[u8]| range_of(key).map_or_else(|| directory_end(key, prefix.len()), |range| range.end);
-    let keys = first_keys(etcd, parts(prefix), end_of, DIRECTORIES_MAX).await?;
+    let skipped = if wanted == SampleTarget::InScope { scope.bulk_out_of_scope() } else { Vec::new() };
+    let ranges = Vec::from_iter(parts(prefix).iter().flat_map(|part| part.without(&skipped)));
+    let keys = first_keys(etcd, ranges, end_of, DIRECTORIES_MAX).await?;
     let resources: Vec<KeyRange> = keys.iter().filter_map(|key| range_of(key)).collect();
     let samples = iter(resources).map(|range| sample_resource(etcd, range, scope, wanted));
     let samples: Vec<Vec<KeyValue>> = samples.buffered(READERS).try_collect().await?;

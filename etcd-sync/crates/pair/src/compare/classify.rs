@@ -15,7 +15,7 @@ use etcd_sync_core::link::provenance::Origin;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::too_large::TooLarge;
 use etcd_sync_core::link::waiting::{Waiting, bound_claim};
-use etcd_sync_core::scope::content::{self, CRDS, Decoded, Kinds};
+use etcd_sync_core::scope::content::{self, Decoded, Kinds};
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_model::compare::check::{
     ComparedKey, Difference, KeyComparison, Object, OwnObjects, SurplusReason, UnrepairedChanges, ValueDetails,
@@ -25,8 +25,8 @@ use futures_util::stream::{BoxStream, TryStreamExt};
 
 use super::namespaces::Namespaces;
 use super::revision_pair::RevisionPair;
-use crate::cluster::read::Scan;
 use crate::cluster::workload_clusters;
+use crate::definitions::learn_copied_kinds;
 use crate::pair::Pair;
 use crate::record::ledgers::{confirmed_local_keys, damaged_keys, filtered_owners, finished_keys, too_large_keys};
 use crate::record::waiting::waiting;
@@ -36,9 +36,6 @@ const KEYS_AT_ONCE: usize = 8_192;
 
 /// The minimum batch size under a rate limit.
 const PACED_KEYS_MIN: usize = 64;
-
-/// CRDs are large, so their pages are small.
-const CRDS_PAGE: i64 = 50;
 
 /// The metadata that is needed to classify a key.
 #[derive(Default)]
@@ -270,13 +267,14 @@ impl<'a> KeyClassifier<'a> {
         let mut kinds =
             Kinds::with_platform(workload_clusters::read_pair(self.pair, self.scope, self.encryption).await?);
         kinds.filtered_owners = filtered_owners(&self.pair.standby, &self.pair.keys).await?;
-        let keyring = &self.encryption.keyring;
-        let mut pages = Scan::values(&self.pair.primary, self.scope.ranges_below(CRDS), CRDS_PAGE);
-        while let Some(page) = pages.next().await? {
-            self.charge(ReadCost::remote(&page.kvs)).await;
-            self.encryption.unwrap_keys(&page.kvs).await;
-            let plaintexts = page.kvs.iter().filter_map(|kv| keyring.decrypt(&kv.key, &kv.value).ok());
-            plaintexts.for_each(|plain| kinds.learn(&plain));
+        let others = Box::pin(learn_copied_kinds(self.pair, self.scope, self.encryption, &mut kinds)).await?;
+        let mut definitions = self.pair.primary.get_many(others, 0);
+        while let Some(found) = definitions.try_next().await? {
+            self.charge(ReadCost::remote(found.as_slice())).await;
+            self.encryption.unwrap_keys(found.as_slice()).await;
+            if let Some(plain) = found.and_then(|kv| self.encryption.keyring.decrypt(&kv.key, &kv.value).ok()) {
+                kinds.learn(&plain);
+            }
         }
         Ok(kinds)
     }

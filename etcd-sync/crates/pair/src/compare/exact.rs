@@ -21,7 +21,7 @@ use super::follow_error::{FollowError, inconclusive_if};
 use super::page_boundaries::PageBoundaries;
 use super::primary_changes::PrimaryChanges;
 use super::revision_pair::RevisionPair;
-use crate::pair::Pair;
+use crate::pair::{Pair, walked_ranges};
 use crate::record::snapshot::read_snapshot;
 
 pub use super::check_error::CheckError;
@@ -182,7 +182,7 @@ impl ComparisonRun<'_> {
         let keys_only = !deep;
         let mut found = PageBoundaries::default();
         let mut walk = Walk::new(
-            &boundaries.split(scope.ranges(), keys_only),
+            &boundaries.split(&walked_ranges(scope), keys_only),
             WalkOptions {
                 keys_only,
                 lead_revision: self.revisions.primary.get(),
@@ -214,7 +214,7 @@ impl ComparisonRun<'_> {
                 progress(done, boundaries.keys().max(total));
             };
             let is_done = tokio::select! {
-                walked = self.pair.walk(&mut walk, pace, each) => walked?,
+                walked = self.pair.walk(scope, &mut walk, pace, each) => walked?,
                 // Interrupt the scan when a copy begins, so that the two do not compete for bandwidth.
                 () = self.pair.wait_for_copy() => false,
             };

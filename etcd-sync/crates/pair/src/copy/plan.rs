@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use common_etcd::Error;
+use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
@@ -14,21 +14,31 @@ use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::scope::pods::PodRules;
+use etcd_sync_core::scope::rules::Rule;
 use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
 use etcd_sync_model::compare::plan::CopyPlan;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use futures_util::future::try_join_all;
+use futures_util::{StreamExt, TryStreamExt};
 use tokio::sync::Mutex;
 
 use super::names;
 use super::own_claims::OwnClaims;
 use super::skew::SkewReader;
+use crate::cluster::read::Scan;
 use crate::cluster::workload_clusters;
-use crate::pair::Pair;
+use crate::definitions::learn_copied_kinds;
+use crate::pair::{Pair, walked_ranges};
 use crate::record::ledgers::{filtered_owners, local_keys};
 
 /// Values in the first page of each range of the standby.
 const PAGE: i64 = 250;
+
+/// Keys in a page of pods or Events.
+const KEYS_PAGE: usize = 1_000;
+
+/// The CRDs that are in memory at once.
+const DEFINITIONS_AT_ONCE: usize = 100;
 
 /// A plan, and the state of the link that it needs for each chunk.
 pub struct Planning<'a> {
@@ -40,13 +50,8 @@ pub struct Planning<'a> {
     local: HashSet<Bytes>,
 }
 
-/// The options of a walk for a plan. The standby is read after each page of the primary, at the newest revision.
-pub fn walk_options() -> WalkOptions {
-    WalkOptions { prefetch: true, ..WalkOptions::new(Side::Primary) }
-}
-
 impl<'a> Planning<'a> {
-    /// Reads what the plan must know before its first chunk: the ledger, the primary's CRDs and the primary's names. The plan
+    /// Reads what the plan must know before its first chunk: the ledger and the primary's names. The plan
     /// keeps `keys_max` keys of each group. The standby's own claims are searched unless `own_claims` has them.
     pub async fn start(
         config: &Config,
@@ -69,16 +74,70 @@ impl<'a> Planning<'a> {
         };
         planning.plan.own_claims = own_claims;
         planning.plan.kinds.platform = workload_clusters::read_pair(pair, &config.scope, encryption).await?;
-        let skew =
-            SkewReader { pair: pair.clone(), scope: Arc::clone(&planning.scope), encryption: encryption.clone() };
-        let mut walk = Walk::new(&planning.scope.ranges_below(CRDS), walk_options());
-        let mut definitions = pair.chunks(&mut walk);
-        while let Some(chunk) = definitions.next().await? {
-            encryption.unwrap_keys(&chunk.lead).await;
-            planning.plan.load_crds(&chunk, &planning.scope, |kv| decrypt(encryption, kv));
-            planning.plan.paused.0.extend(skew.find_crds_to_pause(&chunk.lead).await?.0);
-        }
         Ok(planning)
+    }
+
+    /// Reads the primary's CRDs, for a caller that has chunks for [`Planning::add_chunk`].
+    pub async fn read_definitions(&mut self, pair: &Pair) -> Result<(), Error> {
+        let others = Box::pin(learn_copied_kinds(pair, &self.scope, self.encryption, &mut self.plan.kinds)).await?;
+        let mut batches = pair.primary.get_many(others, 0).chunks(DEFINITIONS_AT_ONCE);
+        while let Some(batch) = batches.next().await {
+            let found: Vec<Option<KeyValue>> = batch.into_iter().collect::<Result<_, _>>()?;
+            let definitions = Vec::from_iter(found.into_iter().flatten());
+            self.load_definitions(pair, &definitions).await?;
+        }
+        Ok(())
+    }
+
+    /// Plans the whole scope, with the CRDs first, like a copy. The standby is read after each page of the primary, at the
+    /// newest revision. The caller must first unwrap any KMS data keys.
+    pub async fn add_scope(&mut self, pair: &Pair) -> Result<(), Error> {
+        let scope = Arc::clone(&self.scope);
+        let options = WalkOptions { prefetch: true, ..WalkOptions::new(Side::Primary) };
+        let definitions = scope.ranges_below(CRDS);
+        let mut walk = Walk::new(&definitions, options);
+        let mut chunks = pair.chunks(&mut walk);
+        while let Some(chunk) = chunks.next().await? {
+            self.load_definitions(pair, &chunk.lead).await?;
+            self.add_chunk(chunk);
+        }
+        let others = Vec::from_iter(walked_ranges(&scope).iter().flat_map(|range| range.without(&definitions)));
+        pair.walk(&scope, &mut Walk::new(&others, options), None, |chunk, _| self.add_chunk(chunk)).await?;
+        self.count_bulk(&pair.primary).await
+    }
+
+    /// Learns the kinds of the primary's CRDs, and finds those that a sync would pause.
+    async fn load_definitions(&mut self, pair: &Pair, definitions: &[KeyValue]) -> Result<(), Error> {
+        let encryption = self.encryption;
+        encryption.unwrap_keys(definitions).await;
+        self.plan.load_crds(definitions, &self.scope, |kv| decrypt(encryption, kv));
+        let skew = SkewReader { pair: pair.clone(), scope: Arc::clone(&self.scope), encryption: encryption.clone() };
+        self.plan.paused.0.extend(skew.find_crds_to_pause(definitions).await?.0);
+        Ok(())
+    }
+
+    /// Counts the primary's pods and Events by the reason for which they are filtered. Only the keys that the plan names
+    /// are read, unless a rule can match some.
+    async fn count_bulk(&mut self, primary: &Etcd) -> Result<(), Error> {
+        let Planning { plan, scope, .. } = self;
+        let limit = plan.keys_max().clamp(1, KEYS_PAGE) as i64;
+        let parts = Vec::from_iter(scope.bulk_out_of_scope().iter().flat_map(|range| cut_at_exclusions(scope, range)));
+        let request = |range: KeyRange| ReadRange { range, limit, keys_only: true, revision: 0 };
+        let mut first_pages = primary.read_many(parts.iter().cloned().map(request).collect());
+        for part in parts {
+            let Some(page) = first_pages.try_next().await? else { break };
+            let needs_all = plan.keys_max() > KEYS_PAGE || has_rule(scope, &part);
+            if let Some(rest) = page.rest(part).filter(|_| needs_all) {
+                plan.add_filtered(scope, &page.kvs, 0);
+                let mut pages = Scan::keys(primary, [rest], KEYS_PAGE as i64);
+                while let Some(page) = pages.next().await? {
+                    plan.add_filtered(scope, &page.kvs, 0);
+                }
+            } else {
+                plan.add_filtered(scope, &page.kvs, page.count.unsigned_abs().saturating_sub(page.kvs.len() as u64));
+            }
+        }
+        Ok(())
     }
 
     /// Like [`Planning::start`], but reads only the standby.
@@ -142,7 +201,7 @@ impl<'a> Planning<'a> {
         lead.extend(waiting);
         lead.sort_by(|a, b| a.key.cmp(&b.key));
         let chunk = Chunk { range: range.clone(), lead, follow: live, lead_revision: 0, follow_revision: 0 };
-        self.plan.load_crds(&chunk, &self.scope, |kv| decrypt(self.encryption, kv));
+        self.plan.load_crds(&chunk.lead, &self.scope, |kv| decrypt(self.encryption, kv));
         self.add_chunk(chunk);
     }
 }
@@ -173,6 +232,20 @@ async fn add_range(
         }
     }
     Ok(())
+}
+
+/// Splits the directory of a resource, so that each excluded namespace is a part of its own.
+fn cut_at_exclusions(scope: &Scope, directory: &KeyRange) -> Vec<KeyRange> {
+    let range_of = |name: &String| KeyRange::prefix(&[&directory.start[..], name.as_bytes(), b"/"].concat());
+    let excluded = Vec::from_iter(scope.excluded_namespaces().iter().map(range_of));
+    [directory.without(&excluded), excluded].concat()
+}
+
+/// Whether a rule can match a key of this range by its name.
+fn has_rule(scope: &Scope, range: &KeyRange) -> bool {
+    let overlaps = |other: &KeyRange| other.contains(&range.start) || range.contains(&other.start);
+    let can_match = |rule: &Rule| !rule.needs_content() && scope.ranges_of(rule).iter().any(overlaps);
+    scope.rules().iter().any(can_match)
 }
 
 fn decrypt(encryption: &Encryption, kv: &KeyValue) -> Option<Bytes> {

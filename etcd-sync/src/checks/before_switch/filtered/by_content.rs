@@ -6,23 +6,16 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
-use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::object_key::{ObjectKey, resource_of};
 use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::rules::Rule;
 use etcd_sync_core::scope::{Decision, Reason, Scope, ScopeConfig};
 use etcd_sync_model::findings::filtered::Cause;
-use futures_util::stream::{self, StreamExt, TryStreamExt};
+use etcd_sync_pair::cluster::read::Scan;
 
-/// The page size for values. It is reduced if a response is too large.
-const PAGE: i64 = 500;
-
-/// Values in the first page of each resource.
+/// Values in the first page of each resource. Most have few objects.
 const FIRST_PAGE: i64 = 10;
-
-/// The number of resources whose remaining pages are read concurrently.
-const RESOURCES_AT_ONCE: usize = 16;
 
 /// The key ranges whose values must be read.
 pub(super) struct Candidates<'a> {
@@ -75,34 +68,16 @@ impl<'a> Candidates<'a> {
         }
         let without_rules = Scope::new(&ScopeConfig::default()).expect("the default scope is valid");
         let scope = self.scope;
-        let mut count = |page: Page| {
-            for kv in page.kvs.iter().filter(|kv| scope.decide_kv(kv) == Decision::InScope) {
-                let Some(header) = content::header(&encryption.keyring, kv) else { continue };
-                if let Decision::Out(Reason::Rule(rule)) = content::decide(scope, &Kinds::default(), &kv.key, &header)
-                    && !is_cluster_local(&without_rules, &kv.key, &header)
-                {
-                    *counts.entry(Cause::Content { rule: rule.to_owned() }).or_default() += 1;
-                }
+        let count = |kv: KeyValue| {
+            if scope.decide_kv(&kv) == Decision::InScope
+                && let Some(header) = content::header(&encryption.keyring, &kv)
+                && let Decision::Out(Reason::Rule(rule)) = content::decide(scope, &Kinds::default(), &kv.key, &header)
+                && !is_cluster_local(&without_rules, &kv.key, &header)
+            {
+                *counts.entry(Cause::Content { rule: rule.to_owned() }).or_default() += 1;
             }
         };
-        let request = |range: KeyRange, limit| ReadRange { range, limit, keys_only: false, revision: 0 };
-        // Most resources have few objects, so their first pages are read together.
-        let mut first_pages =
-            primary.read_many(self.ranges.iter().map(|range| request(range.clone(), FIRST_PAGE)).collect());
-        let mut remainders = Vec::new();
-        for range in self.ranges {
-            let Some(page) = first_pages.try_next().await? else { break };
-            remainders.extend(page.rest(range));
-            encryption.unwrap_keys(&page.kvs).await;
-            count(page);
-        }
-        let pages: Vec<_> =
-            remainders.into_iter().map(|range| primary.pages(request(range, PAGE)).into_stream()).collect();
-        let mut pages = stream::iter(pages).flatten_unordered(RESOURCES_AT_ONCE);
-        while let Some(page) = pages.try_next().await? {
-            encryption.unwrap_keys(&page.kvs).await;
-            count(page);
-        }
+        Scan::objects(primary, encryption, self.ranges, FIRST_PAGE).for_each_unordered(count).await?;
         Ok(counts)
     }
 }

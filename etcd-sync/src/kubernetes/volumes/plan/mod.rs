@@ -32,6 +32,9 @@ const VOLUME_NAME: Path = Path("/name", &[1]);
 const CLAIM_NAME: Path = Path("/persistentVolumeClaim/claimName", &[2, 10, 1]);
 const EPHEMERAL: Path = Path("/ephemeral", &[2, 29]);
 
+/// The label that a Deployment gives the pods of each ReplicaSet.
+const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
+
 /// The claims to which a set of volumes is bound.
 #[derive(Debug, Default)]
 pub struct Claims {
@@ -87,6 +90,15 @@ pub fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, store
             started: phase != "Pending",
         });
     }
+}
+
+/// Whether a pod is a Deployment's, and has no claim. Its ReplicaSet makes all its pods from the same template.
+pub fn is_replica_without_claims(keyring: &Keyring, stored: &KeyValue) -> bool {
+    let Some((header, fields)) = content::header(keyring, stored).zip(Fields::of(keyring, stored)) else {
+        return false;
+    };
+    header.label(TEMPLATE_HASH_LABEL).is_some()
+        && fields.all(VOLUMES).iter().all(|volume| claim_name(&header.name, volume).is_none())
 }
 
 fn owner_of(pod: &Header) -> PodOwner {
