@@ -1,6 +1,6 @@
 //! Finds the programs behind the admission webhooks that a start depends on.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use bytes::Bytes;
 use common_etcd::Error;
@@ -12,6 +12,7 @@ use etcd_sync_model::recovery::fields::{Fields, Path};
 use etcd_sync_model::workloads::Workload;
 use etcd_sync_pair::cluster::read::{Scan, get_existing};
 use etcd_sync_pair::workloads::unready_on_primary;
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use super::PromotedPair;
 use crate::kubernetes::webhooks::Webhook;
@@ -21,6 +22,8 @@ const SELECTOR: Path = Path("/spec/selector", &[2, 2]);
 pub const SERVING_WORKLOADS: [&str; 4] = ["deployments/", "statefulsets/", "daemonsets/", "replicasets/"];
 /// Values in one page.
 const PAGE: i64 = 100;
+/// Directories that are read at once.
+const SCANS_AT_ONCE: usize = 32;
 
 /// The Service of a webhook that admits pods, or that could refuse the writes of a starting program.
 #[derive(Clone, Debug)]
@@ -40,6 +43,15 @@ impl Backend {
     pub fn selects(&self, namespace: &str, has_label: impl Fn(&(String, String)) -> bool) -> bool {
         namespace == self.webhook.namespace && !self.selector.is_empty() && self.selector.iter().all(has_label)
     }
+
+    /// The Kubernetes prefix and the namespace of the Service.
+    fn place(&self) -> (&str, &str) {
+        (&self.prefix, &self.webhook.namespace)
+    }
+
+    fn service_key(&self) -> Bytes {
+        format!("{}{SERVICES}{}/{}", self.prefix, self.webhook.namespace, self.webhook.service).into()
+    }
 }
 
 impl PromotedPair<'_> {
@@ -56,21 +68,31 @@ impl PromotedPair<'_> {
                 }
             }
         }
-        let on_primary = unready_on_primary(self.etcd, &self.keys).await?.unwrap_or_default();
-        let mut backends = Vec::new();
-        for (prefix, configuration, webhook) in webhooks {
-            let selector = self.selector(prefix, &webhook).await?;
-            let mut backend =
-                Backend { webhook, configuration, prefix: prefix.to_owned(), selector, workloads: BTreeSet::new() };
-            let stored = self.objects_in(prefix, &SERVING_WORKLOADS, &backend.webhook.namespace).await?;
-            let is_behind = |workload: &Workload| {
-                let should_run = workload.wanted > 0 && !on_primary.had_at_most(&workload.uid, 0);
-                let is_selected = backend.selects(&workload.namespace, |label| workload.labels.contains(label));
-                should_run && workload.deployment.is_none() && is_selected
+        let new_backend = |(prefix, configuration, webhook): (&str, Bytes, Webhook)| Backend {
+            webhook,
+            configuration,
+            prefix: prefix.to_owned(),
+            selector: Vec::new(),
+            workloads: BTreeSet::new(),
+        };
+        let mut backends = Vec::from_iter(webhooks.into_iter().map(new_backend));
+        let places = BTreeSet::from_iter(backends.iter().map(Backend::place));
+        let decode = |stored: KeyValue| Workload::decode(keyring, &stored).filter(|one| one.deployment.is_none());
+        let (on_primary, services, mut workloads) = tokio::try_join!(
+            unready_on_primary(self.etcd, &self.keys),
+            self.services(&backends),
+            self.objects_in(&places, &SERVING_WORKLOADS, decode),
+        )?;
+        let on_primary = on_primary.unwrap_or_default();
+        workloads.retain(|workload| workload.wanted > 0 && !on_primary.had_at_most(&workload.uid, 0));
+        for backend in &mut backends {
+            let service = services.get(&backend.service_key()).and_then(|stored| Fields::of(keyring, stored));
+            backend.selector = service.map(|service| service.entries(SELECTOR)).unwrap_or_default();
+            let is_behind = |workload: &&Workload| {
+                backend.selects(&workload.namespace, |label| workload.labels.contains(label))
+                    && self.is_beside(backend, &workload.key)
             };
-            let workloads = stored.iter().filter_map(|stored| Workload::decode(keyring, stored));
-            backend.workloads = workloads.filter(is_behind).map(|workload| workload.uid).collect();
-            backends.push(backend);
+            backend.workloads = workloads.iter().filter(is_behind).map(|workload| workload.uid.clone()).collect();
         }
         Ok(backends)
     }
@@ -78,38 +100,47 @@ impl PromotedPair<'_> {
     /// Selects the backends that should get a ready endpoint, and have none.
     pub(super) async fn unserved(&self, backends: &[Backend]) -> Result<Vec<Backend>, Error> {
         let keyring = &self.encryption.keyring;
-        let mut unserved = Vec::new();
-        for backend in backends.iter().filter(|backend| !backend.workloads.is_empty()) {
-            let Backend { prefix, webhook, .. } = backend;
-            let slices = self.objects_in(prefix, &["endpointslices/"], &webhook.namespace).await?;
-            let pods = self.objects_in(prefix, &[PODS], &webhook.namespace).await?;
-            let uids = BTreeSet::from_iter(pods.iter().filter_map(|pod| Some(header(keyring, pod)?.uid)));
-            if !slices.iter().any(|slice| webhook.is_served_by(keyring, slice, |uid| uids.contains(uid))) {
-                unserved.push(backend.clone());
+        let expected = backends.iter().filter(|backend| !backend.workloads.is_empty());
+        let places = BTreeSet::from_iter(expected.clone().map(Backend::place));
+        let slices = self.objects_in(&places, &["endpointslices/"], Some).await?;
+        let uids = self.objects_in(&places, &[PODS], |pod| Some(header(keyring, &pod)?.uid)).await?;
+        let uids = BTreeSet::from_iter(uids);
+        let is_served = |backend: &Backend| {
+            let mut slices = slices.iter().filter(|slice| self.is_beside(backend, &slice.key));
+            slices.any(|slice| backend.webhook.is_served_by(keyring, slice, |uid| uids.contains(uid)))
+        };
+        Ok(expected.filter(|backend| !is_served(backend)).cloned().collect())
+    }
+
+    /// Collects the results of `select` for the objects of some namespaces, each given with its Kubernetes prefix.
+    pub(super) async fn objects_in<T>(
+        &self,
+        places: &BTreeSet<(&str, &str)>,
+        directories: &[&str],
+        select: impl Fn(KeyValue) -> Option<T>,
+    ) -> Result<Vec<T>, Error> {
+        let mut scans = Vec::new();
+        for (prefix, namespace) in places {
+            for directory in directories {
+                let range = KeyRange::prefix(format!("{prefix}{directory}{namespace}/").as_bytes());
+                scans.push(Scan::objects(self.etcd, self.encryption, [range], PAGE));
             }
         }
-        Ok(unserved)
+        let found = stream::iter(scans).map(|scan| scan.filter_map::<T, Vec<T>>(&select));
+        found.buffer_unordered(SCANS_AT_ONCE).try_concat().await
     }
 
-    /// Reads the objects of one namespace.
-    pub(super) async fn objects_in(
-        &self,
-        prefix: &str,
-        directories: &[&str],
-        namespace: &str,
-    ) -> Result<Vec<KeyValue>, Error> {
-        let range = |directory| KeyRange::prefix(format!("{prefix}{directory}{namespace}/").as_bytes());
-        let ranges = Vec::from_iter(directories.iter().map(range));
-        Scan::objects(self.etcd, self.encryption, ranges, PAGE).map(|stored| stored).await
+    /// Whether a key is in the namespace of the backend's Service.
+    fn is_beside(&self, backend: &Backend, key: &[u8]) -> bool {
+        self.scope.prefix_and_namespace(key) == Some(backend.place())
     }
 
-    async fn selector(&self, prefix: &str, webhook: &Webhook) -> Result<Vec<(String, String)>, Error> {
-        let key = Bytes::from(format!("{prefix}{SERVICES}{}/{}", webhook.namespace, webhook.service));
+    /// The Services of the backends by their keys. A live one takes precedence.
+    async fn services(&self, backends: &[Backend]) -> Result<HashMap<Bytes, KeyValue>, Error> {
         // The Service waits if it has a load balancer, as that of an ingress controller does.
-        let found = get_existing(self.etcd, vec![self.keys.waiting_entry(&key), key], 0).await?;
-        let service = self.with_live_keys(found).await.pop();
-        let service = service.and_then(|stored| Fields::of(&self.encryption.keyring, &stored));
-        Ok(service.map(|service| service.entries(SELECTOR)).unwrap_or_default())
+        let keys = backends.iter().map(Backend::service_key).flat_map(|key| [self.keys.waiting_entry(&key), key]);
+        let found = self.with_live_keys(get_existing(self.etcd, keys.collect(), 0).await?).await;
+        Ok(found.into_iter().map(|service| (service.key.clone(), service)).collect())
     }
 
     async fn live_and_waiting(&self, directory: &str) -> Result<Vec<KeyValue>, Error> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use aho_corasick::{AhoCorasick, MatchKind};
 use anyhow::Result;
-use etcd_sync_core::etcd::kv::{KeyRange, printable};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::link::waiting::SERVICES;
 use etcd_sync_pair::cluster::read::Scan;
 
@@ -26,17 +26,18 @@ impl PromotedPair<'_> {
             let (signs, providers): (Vec<_>, Vec<_>) = self.signs_of_use(prefix).await?.into_iter().unzip();
             let search = AhoCorasick::builder().match_kind(MatchKind::LeftmostLongest).build(signs)?;
             let of_prefix = backends.iter().filter(|backend| backend.prefix == prefix && !backend.workloads.is_empty());
-            let mut unread = Vec::from_iter(of_prefix.map(|backend| backend.webhook.namespace.clone()));
+            let mut unread = BTreeSet::from_iter(of_prefix.map(|backend| backend.webhook.namespace.as_str()));
+            let find_signs = |stored: KeyValue| {
+                let plain = self.encryption.keyring.decrypt(&stored.key, &stored.value).ok()?;
+                Some(BTreeSet::from_iter(search.find_iter(&plain[..]).map(|found| found.pattern().as_usize())))
+            };
             let mut needed = BTreeSet::new();
-            while let Some(namespace) = unread.pop() {
+            while !unread.is_empty() {
                 // The settings of a namespace that runs anyway, such as kube-system, name far too many others.
-                if !self.scope.blocks_copies(prefix, &namespace) || !needed.insert(namespace.clone()) {
-                    continue;
-                }
-                for stored in self.objects_in(prefix, &[SERVING_WORKLOADS, SETTINGS].concat(), &namespace).await? {
-                    let plain = self.encryption.keyring.decrypt(&stored.key, &stored.value).unwrap_or_default();
-                    unread.extend(search.find_iter(&plain[..]).flat_map(|found| providers[found.pattern()].clone()));
-                }
+                unread.retain(|&name| self.scope.blocks_copies(prefix, name) && needed.insert(name.to_owned()));
+                let places = unread.iter().map(|&namespace| (prefix, namespace)).collect();
+                let found = self.objects_in(&places, &[SERVING_WORKLOADS, SETTINGS].concat(), find_signs).await?;
+                unread = found.into_iter().flatten().flat_map(|sign| &providers[sign]).map(String::as_str).collect();
             }
             all.extend(needed);
         }

@@ -23,7 +23,7 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Item {
     pub key: Bytes,
-    bytes: usize,
+    pub(super) bytes: usize,
     pub(super) uid: String,
     pub(super) owners: Vec<String>,
     pub(super) is_retained_volume: bool,

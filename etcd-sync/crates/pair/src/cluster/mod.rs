@@ -6,6 +6,7 @@ pub mod directories;
 pub mod distribution;
 pub mod headroom;
 pub mod history_size;
+pub mod lanes;
 pub mod listing;
 pub mod mirror;
 pub mod platform;

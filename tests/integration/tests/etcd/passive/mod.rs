@@ -1,5 +1,6 @@
 //! A passive standby, as its etcd shows it. `kubernetes::passive` tests the same with real controllers.
 
+mod activation;
 mod definitions;
 mod holds;
 mod own_workloads;
@@ -192,6 +193,17 @@ async fn is_passive(link: &Link, cluster: &Cluster) -> Result<bool> {
 async fn is_acting(cluster: &Cluster) -> Result<bool> {
     let is_live = cluster.get(MACHINE).await?.is_some() && cluster.get(MACHINE_SECRET).await?.is_some();
     Ok(is_live && !is_held(cluster, LEASE).await?)
+}
+
+/// Writes the role and the record of a promotion, as a command does that is killed right after it.
+async fn promote_by_hand(link: &Link) -> Result<()> {
+    let checkpoint = link.checkpoint().await?.context("no checkpoint")?;
+    let promotion = json!({
+        "format": 1, "run": "by-hand", "how": "failover", "primary": checkpoint.primary, "revision": checkpoint.revision,
+        "offset": 0, "atMs": 1,
+    });
+    link.standby.put(&link.keys.promotion, promotion.to_string()).await?;
+    link.standby.put(&link.keys.role, "primary").await.map(drop)
 }
 
 async fn status(link: &Link) -> Result<Value> {

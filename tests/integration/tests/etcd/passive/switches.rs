@@ -9,7 +9,9 @@ use etcd_sync_harness::daemon::Output;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{ACTING, Link};
 
-use super::{LEASE, downgrade, is_acting, is_blocked, is_held, is_passive, leader, start_pair, status, stream};
+use super::{
+    LEASE, downgrade, is_acting, is_blocked, is_held, is_passive, leader, promote_by_hand, start_pair, status, stream,
+};
 
 pub const FORCED: [&str; 3] = ["--yes", "--accept-unchecked", "--despite-live-primary=lose its writes"];
 
@@ -101,14 +103,7 @@ async fn holds_that_a_promotion_has_left_are_reported_until_activate_releases_th
     stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
     let early = link.run("activate", &[]).await?;
     ensure!(early.code != Some(0) && is_passive(&link, &link.standby).await?, "{early:?}");
-    let checkpoint =
-        link.checkpoint().await?.map(|checkpoint| (checkpoint.primary, checkpoint.revision)).unwrap_or_default();
-    let promotion = serde_json::json!({
-        "format": 1, "run": "by-hand", "how": "failover", "primary": checkpoint.0, "revision": checkpoint.1, "offset": 0,
-        "atMs": 1,
-    });
-    link.standby.put(&link.keys.promotion, promotion.to_string()).await?;
-    link.standby.put(&link.keys.role, "primary").await?;
+    promote_by_hand(&link).await?;
 
     let text = link.run("status", &[]).await?;
     ensure!(text.contains_text("HOLDS LEFT") && text.contains_text(RELEASE_COMMAND), "{text:?}");

@@ -12,15 +12,15 @@ use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, ReadRange, Txn};
-use etcd_sync_core::link::holds::{self, Change, RENEWAL_INTERVAL_MS, Renewal, Slots};
+use etcd_sync_core::link::holds::{self, Change, RENEWAL_INTERVAL_MS, Renewal, Slots, select};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::controllers::LEASES;
-use futures_util::future::try_join_all;
 
 use super::GuardError;
+use crate::cluster::lanes::write_lanes;
 use crate::cluster::read::{Scan, get_existing};
 
 pub use self::keeper::{HeldLeases, Keeper, Pass};
@@ -35,6 +35,10 @@ const PAGE: i64 = 5_000;
 const SAMPLES_MAX: i64 = 50;
 /// Attempts at writes that conflict with those of other clients.
 const TRIES: usize = 5;
+/// etcd's default limit on the compares, and on the operations, of one transaction.
+const TXN_OPS: usize = 128;
+/// The number of parts in which a group of changes is sent again after a conflict.
+const PARTS_AFTER_CONFLICT: usize = 8;
 
 /// The holds of one link in one cluster.
 #[derive(Clone, Copy)]
@@ -76,9 +80,12 @@ impl Holds<'_> {
         Err(GuardError::Contended)
     }
 
-    /// Renews the holds that are in place, and restores none.
+    /// Renews the holds that are in place and that a controller may read. Restores none.
     pub async fn renew(&self, scope: &Scope, fence: &[Compare]) -> Result<(), GuardError> {
-        let stored = self.read().await?;
+        let mut stored = self.read_records().await?;
+        let idle = readers::unread(*self, scope, &select(scope, &stored.slots, None, now_ms())).await?;
+        stored.slots.retain(|key, _| !idle.contains(key));
+        self.read_leases(&mut stored).await?;
         let sample = self.sample(scope, &stored).await?;
         let renewal = self.renewal(sample.as_ref());
         let changes = stored.slots.iter().filter_map(|(key, slot)| holds::renew(key, slot, renewal).transpose());
@@ -144,34 +151,54 @@ impl Holds<'_> {
     }
 }
 
-/// Commits the changes in as few transactions as possible. Returns `false` if one has conflicted with another
-/// client's write, so that the caller must read again.
-async fn commit_changes(etcd: &Etcd, fence: &[Compare], mut changes: &[Change]) -> Result<bool, GuardError> {
+/// Commits the changes in as few transactions as possible, and in any order. Returns `false` if one has conflicted with
+/// another client's write, so that the caller must read again.
+async fn commit_changes(etcd: &Etcd, fence: &[Compare], changes: &[Change]) -> Result<bool, GuardError> {
+    Ok(commit_groups(etcd, fence, changes, changes_per_txn(fence, changes)).await?.is_empty())
+}
+
+/// Commits independent changes while `fence` is true. A conflict of one does not stop the others, but returns `false`.
+pub async fn commit_each(etcd: &Etcd, fence: &[Compare], mut changes: Vec<Change>) -> Result<bool, GuardError> {
+    let mut size = changes_per_txn(fence, &changes);
+    loop {
+        changes = commit_groups(etcd, fence, &changes, size).await?;
+        let largest = size.min(changes.len());
+        if largest <= 1 {
+            return Ok(changes.is_empty());
+        }
+        size = largest.div_ceil(PARTS_AFTER_CONFLICT);
+    }
+}
+
+/// Commits groups of `size` changes concurrently. Returns the changes that a conflict in their group has stopped.
+async fn commit_groups(
+    etcd: &Etcd,
+    fence: &[Compare],
+    changes: &[Change],
+    size: usize,
+) -> Result<Vec<Change>, GuardError> {
     let txn = |some: &[Change]| Txn {
         compares: fence.iter().chain(some.iter().flat_map(|change| &change.compares)).cloned().collect(),
         success: some.iter().flat_map(|change| &change.ops).cloned().collect(),
         failure: Vec::new(),
     };
-    let mut is_complete = true;
-    while !changes.is_empty() {
-        match etcd.txn_batch(&mut changes, txn).await.1 {
-            Ok(reply) => is_complete &= reply.succeeded,
-            Err(failure) => return Err(failure.error().clone().into()),
+    let mut left = Vec::new();
+    for (some, outcome) in write_lanes(etcd, changes.chunks(size).collect(), txn).await {
+        match outcome {
+            Some(Ok(reply)) if reply.succeeded => {}
+            Some(Err(failure)) => return Err(failure.error().clone().into()),
+            Some(Ok(_)) | None => left.extend_from_slice(some),
         }
     }
-    if !is_complete && !etcd.txn(txn(&[])).await.map_err(|failure| failure.error().clone())?.succeeded {
+    if !left.is_empty() && !etcd.txn(txn(&[])).await.map_err(|failure| failure.error().clone())?.succeeded {
         return Err(GuardError::Fenced);
     }
-    Ok(is_complete)
+    Ok(left)
 }
 
-/// Like [`commit_changes`], for changes that do not depend on each other. A conflict of one does not stop the others.
-pub(super) async fn commit_each(etcd: &Etcd, fence: &[Compare], changes: Vec<Change>) -> Result<bool, GuardError> {
-    if commit_changes(etcd, fence, &changes).await? {
-        return Ok(true);
-    }
-    let singles = changes.chunks(1).map(|single| commit_changes(etcd, fence, single));
-    Ok(!try_join_all(singles.collect::<Vec<_>>()).await?.contains(&false))
+fn changes_per_txn(fence: &[Compare], changes: &[Change]) -> usize {
+    let ops = changes.iter().map(|change| change.ops.len().max(change.compares.len())).fold(1, usize::max);
+    (TXN_OPS.saturating_sub(fence.len()) / ops).max(1)
 }
 
 /// Lists the keys of a cluster's Leases, without the heartbeats of nodes. Also returns a revision from which a watch

@@ -32,7 +32,7 @@ const PROBE_TIME: Duration = Duration::from_secs(10);
 /// The time for the backends of webhooks to start, where no promotion starts them first.
 const WEBHOOK_TIME: Duration = Duration::from_secs(120);
 /// Workloads that are written at once.
-const WRITES_AT_ONCE: usize = 25;
+const WRITES_AT_ONCE: usize = 500;
 
 /// Wakes controllers in rounds, within the space that a promotion may use.
 pub struct Waker<'a> {

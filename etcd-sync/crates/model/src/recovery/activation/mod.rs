@@ -1,17 +1,23 @@
 //! Decides which waiting objects can safely be activated after a promotion.
 
+pub mod decider;
+pub mod rounds;
+
 use std::collections::HashMap;
 
-use crate::compare::conflicts::{NeededClaim, needed_claim};
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_primary;
+use etcd_sync_core::link::holds::Change;
 use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::{WaitUntil, kind_of};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::{Scope, content};
+
+use self::decider::Live;
+use crate::compare::conflicts::{NeededClaim, needed_claim};
 
 /// The name under which an activation saves values, in the place of a command's run.
 const SAVED_BY: &str = "activation";
@@ -28,6 +34,17 @@ pub enum ActivationDecision {
     Omit,
     /// The object keeps waiting.
     KeepWaiting(Blocker),
+}
+
+/// A waiting object under its live key, and the decision for it.
+#[derive(Clone, Debug)]
+pub struct Decided {
+    pub kv: KeyValue,
+    pub decision: ActivationDecision,
+    /// Empty if the value cannot be decoded.
+    uid: String,
+    /// The UIDs of the owners.
+    owners: Vec<String>,
 }
 
 /// The reason why an object cannot be activated.
@@ -63,39 +80,45 @@ impl AbsentOwners {
 
     /// Starts with the objects that an interrupted activation has omitted.
     pub fn new(keyring: &Keyring, omitted: &[KeyValue]) -> Self {
-        let mut absent = AbsentOwners::default();
-        omitted.iter().for_each(|kv| absent.add(keyring, kv, ActivationDecision::Omit));
-        absent
+        let headers = omitted.iter().filter_map(|kv| content::header(keyring, kv));
+        AbsentOwners(headers.map(|header| (header.uid, ActivationDecision::Omit)).collect())
     }
 
     /// Changes the decisions for the dependents of absent owners. The owners may be in `decided`, or in an earlier call.
-    pub fn pass_on(&mut self, keyring: &Keyring, decided: &mut [(KeyValue, ActivationDecision)]) {
-        decided.iter().for_each(|(kv, decision)| self.add(keyring, kv, *decision));
-        if self.0.is_empty() {
-            return;
-        }
-        for (kv, decision) in decided.iter_mut().filter(|(_, decision)| *decision != ActivationDecision::Discard) {
-            let owners = content::header(keyring, kv).map(|header| content::owners(&header)).unwrap_or_default();
-            let of_owners: Option<Vec<_>> = owners.iter().map(|owner| self.0.get(&owner.uid).copied()).collect();
+    fn pass_on(&mut self, decided: &mut [Decided]) {
+        decided.iter().for_each(|one| self.add(&one.uid, one.decision));
+        for one in decided.iter_mut().filter(|one| one.decision != ActivationDecision::Discard) {
+            let of_owners: Option<Vec<_>> = one.owners.iter().map(|uid| self.0.get(uid).copied()).collect();
             let Some(of_owners) = of_owners.filter(|all| !all.is_empty()) else { continue };
-            *decision = if of_owners.iter().all(|decision| *decision == ActivationDecision::Omit) {
+            one.decision = if of_owners.iter().all(|decision| *decision == ActivationDecision::Omit) {
                 ActivationDecision::Omit
             } else {
                 ActivationDecision::KeepWaiting(Blocker::OwnerWithheld)
             };
-            self.add(keyring, kv, *decision);
+            self.add(&one.uid, one.decision);
         }
     }
 
-    fn add(&mut self, keyring: &Keyring, kv: &KeyValue, decision: ActivationDecision) {
-        if matches!(decision, ActivationDecision::Omit | ActivationDecision::KeepWaiting(_)) {
-            self.0.extend(content::header(keyring, kv).map(|header| (header.uid, decision)));
+    fn add(&mut self, uid: &str, decision: ActivationDecision) {
+        if !uid.is_empty() && matches!(decision, ActivationDecision::Omit | ActivationDecision::KeepWaiting(_)) {
+            self.0.insert(uid.to_owned(), decision);
         }
     }
 }
 
+/// The writes that save the live objects which `moved` replaces. Both values may not fit into one transaction.
+pub fn save_replaced(keys: &StateKeys, moved: &[Decided], live: &Live) -> Vec<Change> {
+    let replacing = moved.iter().filter(|one| matches!(one.decision, ActivationDecision::Replace(_)));
+    let save = |own: &KeyValue| Change {
+        key: own.key.clone(),
+        compares: Vec::new(),
+        ops: vec![save_op(keys, own, Reason::Own)],
+    };
+    replacing.filter_map(|one| live.get(&one.kv.key)).map(save).collect()
+}
+
 /// The operation that saves a value which an activation removes.
-pub fn save_op(keys: &StateKeys, kv: &KeyValue, reason: Reason) -> Op {
+fn save_op(keys: &StateKeys, kv: &KeyValue, reason: Reason) -> Op {
     let key = keys.saved_run_entry(&Origin { run: SAVED_BY.to_owned(), reason }, &kv.key);
     Op::Put { key, value: kv.value.clone(), lease: 0 }
 }
@@ -125,7 +148,7 @@ pub fn is_bound_elsewhere(scope: &Scope, keyring: &Keyring, volume: &KeyValue, c
 /// If the object's key already has a different `live` value, the object keeps waiting for the reason `conflict`.
 /// Without a `conflict`, it is dropped. `claim` holds the claim that a volume needs, and the live value at that claim's
 /// key.
-pub fn decide(
+fn decide(
     keyring: &Keyring,
     waiting: &KeyValue,
     conflict: Option<Blocker>,
@@ -153,10 +176,10 @@ pub fn decide(
 /// Builds the transaction that activates or drops objects and deletes their waiting entries. The keys in `waiting` are
 /// the live keys, not those of the entries. The transaction applies only on a primary, and only if the keys are
 /// unchanged.
-pub fn activation_txn(keys: &StateKeys, waiting: &[(KeyValue, ActivationDecision)]) -> Txn {
+pub fn activation_txn(keys: &StateKeys, waiting: &[Decided]) -> Txn {
     let mut compares = vec![is_primary(keys)];
     let mut success = Vec::new();
-    for (kv @ KeyValue { key, value, mod_revision, .. }, decision) in waiting {
+    for Decided { kv: kv @ KeyValue { key, value, mod_revision, .. }, decision, .. } in waiting {
         let entry = keys.waiting_entry(key);
         let expected = match decision {
             ActivationDecision::Activate => Some(Compare::absent(key.clone())),
@@ -241,10 +264,9 @@ mod tests {
     #[test]
     fn activation_txn_depends_on_role_and_revisions() {
         let keys = StateKeys::new("default");
-        let txn = activation_txn(
-            &keys,
-            &[(volume("Delete"), ActivationDecision::Activate), (claim("u1"), ActivationDecision::Discard)],
-        );
+        let decided = [(volume("Delete"), ActivationDecision::Activate), (claim("u1"), ActivationDecision::Discard)]
+            .map(|(kv, decision)| Decided { kv, decision, uid: String::new(), owners: Vec::new() });
+        let txn = activation_txn(&keys, &decided);
         assert_eq!((txn.compares.len(), txn.success.len()), (4, 3));
         assert_eq!(txn.compares[0], is_primary(&keys));
         assert!(txn.success.contains(&Op::Delete { key: keys.waiting_entry(&claim("u1").key) }));
