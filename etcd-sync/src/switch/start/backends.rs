@@ -12,7 +12,6 @@ use etcd_sync_model::recovery::fields::{Fields, Path};
 use etcd_sync_model::workloads::Workload;
 use etcd_sync_pair::cluster::read::{Scan, get_existing};
 use etcd_sync_pair::workloads::unready_on_primary;
-use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use super::PromotedPair;
 use crate::kubernetes::webhooks::Webhook;
@@ -22,8 +21,8 @@ const SELECTOR: Path = Path("/spec/selector", &[2, 2]);
 pub const SERVING_WORKLOADS: [&str; 4] = ["deployments/", "statefulsets/", "daemonsets/", "replicasets/"];
 /// Values in one page.
 const PAGE: i64 = 100;
-/// Directories that are read at once.
-const SCANS_AT_ONCE: usize = 32;
+/// Values in the first page of each directory of a namespace.
+const NAMESPACE_PAGE: i64 = 10;
 
 /// The Service of a webhook that admits pods, or that could refuse the writes of a starting program.
 #[derive(Clone, Debug)]
@@ -119,15 +118,15 @@ impl PromotedPair<'_> {
         directories: &[&str],
         select: impl Fn(KeyValue) -> Option<T>,
     ) -> Result<Vec<T>, Error> {
-        let mut scans = Vec::new();
+        let mut ranges = Vec::new();
         for (prefix, namespace) in places {
-            for directory in directories {
-                let range = KeyRange::prefix(format!("{prefix}{directory}{namespace}/").as_bytes());
-                scans.push(Scan::objects(self.etcd, self.encryption, [range], PAGE));
-            }
+            let range = |directory| KeyRange::prefix(format!("{prefix}{directory}{namespace}/").as_bytes());
+            ranges.extend(directories.iter().map(range));
         }
-        let found = stream::iter(scans).map(|scan| scan.filter_map::<T, Vec<T>>(&select));
-        found.buffer_unordered(SCANS_AT_ONCE).try_concat().await
+        let mut found = Vec::new();
+        let scan = Scan::objects(self.etcd, self.encryption, ranges, NAMESPACE_PAGE);
+        Box::pin(scan.for_each_unordered(|stored| found.extend(select(stored)))).await?;
+        Ok(found)
     }
 
     /// Whether a key is in the namespace of the backend's Service.
