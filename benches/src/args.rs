@@ -14,6 +14,10 @@ use serde::{Deserialize, Serialize};
 /// The number of clusters for which the fleet's targets are set.
 pub const CLUSTERS: u16 = 50;
 
+/// The size of the shapes for which the commands' targets are set, in percent.
+pub const FULL_SCALE: u8 = 100;
+
+const SEED: u64 = 1;
 const KEYS_MIN: u64 = 1_000;
 const KEYS_MAX: u64 = 5_000_000;
 
@@ -41,6 +45,12 @@ pub struct Args {
     /// Clusters in the fleet; any other number than the default makes a trial run
     #[arg(long, env = "BENCH_CLUSTERS", default_value_t = CLUSTERS, value_parser = value_parser!(u16).range(1..=200))]
     pub clusters: u16,
+    /// Size of the shapes of the part `commands`, in percent; less than 100 makes a trial run
+    #[arg(long, env = "BENCH_SCALE", default_value_t = FULL_SCALE, value_parser = value_parser!(u8).range(1..=100))]
+    pub scale: u8,
+    /// Seed of those shapes
+    #[arg(long, env = "BENCH_SEED", default_value_t = SEED)]
+    pub seed: u64,
     /// Cargo profile of the synchronizer and the monitor, which is stored with the results
     #[arg(long, env = "BENCH_PROFILE", default_value = "release")]
     pub profile: String,
@@ -76,6 +86,7 @@ pub enum Part {
     Backlog,
     Rewind,
     Snapshot,
+    Commands,
     Shapes,
     Ingest,
     Profile,
@@ -117,7 +128,8 @@ impl Args {
 
     /// Whether the results are stored as well as printed.
     pub fn stores_results(&self) -> bool {
-        let is_standard = self.keys.is_empty() && self.run_flags.is_empty() && self.clusters == CLUSTERS;
+        let is_standard =
+            self.keys.is_empty() && self.run_flags.is_empty() && self.clusters == CLUSTERS && self.scale == FULL_SCALE;
         self.docs.is_some() || (is_standard && !cfg!(debug_assertions))
     }
 
@@ -133,6 +145,8 @@ impl Args {
             (!self.keys.is_empty()).then(|| format!("BENCH_KEYS={} ", join_with_commas(&self.keys))),
             (!self.run_flags.is_empty()).then(|| format!("BENCH_RUN_FLAGS='{}' ", self.run_flags)),
             (self.clusters != CLUSTERS).then(|| format!("BENCH_CLUSTERS={} ", self.clusters)),
+            (self.scale != FULL_SCALE).then(|| format!("BENCH_SCALE={} ", self.scale)),
+            (self.seed != SEED).then(|| format!("BENCH_SEED={} ", self.seed)),
             self.full.then(|| "BENCH_FULL=1 ".to_owned()),
         ];
         format!("{}BENCH_ROUNDS={} make bench", settings.into_iter().flatten().collect::<String>(), self.rounds)
@@ -153,9 +167,12 @@ impl Args {
 }
 
 impl Part {
+    /// The parts that each have a page of their name.
+    pub const WITH_OWN_PAGE: [Part; 5] = [Part::Commands, Part::Catalog, Part::Feeds, Part::Fleet, Part::Planning];
+
     /// Whether the part appears in docs/benchmarks/README.md.
     pub fn is_on_main_page(self) -> bool {
-        !self.is_diagnostic() && !matches!(self, Part::Catalog | Part::Feeds | Part::Fleet | Part::Planning)
+        !self.is_diagnostic() && !Part::WITH_OWN_PAGE.contains(&self)
     }
 
     /// Whether the part only explains the default parts' results, and appears on no page.

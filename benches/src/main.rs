@@ -5,6 +5,8 @@ mod backlog;
 mod catalog;
 mod chart;
 mod check;
+mod commands;
+mod costs;
 mod dependents;
 mod distance;
 mod fenced;
@@ -111,6 +113,7 @@ async fn measure_part(part: Part, args: &Args, fixtures: &mut Fixtures) -> Resul
         Part::Backlog => backlog::measure(args).await,
         Part::Rewind => rewind::measure(args).await,
         Part::Snapshot => snapshot::measure(args).await,
+        Part::Commands => Box::pin(commands::measure(args)).await,
         Part::Shapes => first_sync::shapes(args).await,
         Part::Ingest => first_sync::ingest(args).await,
         Part::Profile => profile::measure(args, fixtures.real_objects(args).await?).await,

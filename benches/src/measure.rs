@@ -17,11 +17,17 @@ pub struct Usage {
     pub cpu: Duration,
 }
 
-/// Reads the usage of a running process.
-pub fn usage(id: u32) -> Result<Usage> {
+/// Peak resident memory (VmHWM) of a running process, in bytes.
+pub fn peak_rss(id: u32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{id}/status")).context("read a process's status")?;
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM: has it ended?")?;
     let kib: u64 = peak.trim().trim_end_matches(" kB").parse().context("VmHWM is no number")?;
+    Ok(kib * 1024)
+}
+
+/// Reads the usage of a running process.
+pub fn usage(id: u32) -> Result<Usage> {
+    let rss_bytes = peak_rss(id)?;
     let stat = std::fs::read_to_string(format!("/proc/{id}/stat")).context("read a process's times")?;
     // The process name in parentheses may contain spaces. Field 3 follows it, and fields 14 and 15 are the CPU times.
     let (_, fields) = stat.rsplit_once(") ").context("no name in the times")?;
@@ -29,7 +35,7 @@ pub fn usage(id: u32) -> Result<Usage> {
     // Take the larger value, because both are lower bounds: ticks are rounded down, and the scheduler's clock omits
     // threads that have ended.
     let cpu = Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND).max(thread_cpu(id)?);
-    Ok(Usage { rss_bytes: kib * 1024, cpu })
+    Ok(Usage { rss_bytes, cpu })
 }
 
 /// Current anonymous memory of a process, in bytes.

@@ -3,6 +3,8 @@
 use etcd_sync_benches::table::thousands;
 use serde::{Deserialize, Serialize};
 
+use crate::costs;
+
 /// Header of the table that [`Section::summary_rows`] fills.
 pub const SUMMARY_HEADER: &str = "| Measurement | Result | Baseline | Ratio | Comparison |\n|---|---|---|---|---|\n";
 pub const MIB: f64 = 1_048_576.0;
@@ -20,6 +22,9 @@ const SAME_WITHIN: f64 = 1.05;
 pub struct Section {
     title: String,
     figures: Vec<Figure>,
+    /// The costs of commands. A section has either these or figures.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub costs: Vec<costs::Row>,
 }
 
 /// One measured value.
@@ -55,7 +60,7 @@ impl Section {
     pub fn new(title: impl Into<String>) -> Section {
         let title = title.into();
         eprintln!("measuring: {title}");
-        Section { title, figures: Vec::new() }
+        Section { title, figures: Vec::new(), costs: Vec::new() }
     }
 
     pub fn add(&mut self, what: impl Into<String>, value: f64, unit: &str, note: impl Into<String>) -> &mut Figure {
@@ -93,6 +98,9 @@ impl Section {
     }
 
     fn table(&self, column: &str, cell: fn(&Figure) -> String) -> String {
+        if !self.costs.is_empty() {
+            return format!("### {}\n\n{}\n", self.title, costs::table(&self.costs));
+        }
         let rows = self.figures.iter().map(|it| format!("{} {} | {} |\n", it.cells(), cell(it), it.note));
         let header =
             format!("| Measurement | Result | Baseline | Ratio | {column} | Notes |\n|---|---|---|---|---|---|");

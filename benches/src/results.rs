@@ -67,7 +67,7 @@ impl Results {
             Some((label, self.parts.get(&part)?.sections.iter().find_map(|section| section.figure(what))?))
         });
         fs::write(docs.join("headlines.svg"), chart::draw(&Vec::from_iter(bars)))?;
-        for part in [Part::Catalog, Part::Feeds, Part::Fleet, Part::Planning] {
+        for part in Part::WITH_OWN_PAGE {
             let Some(result) = self.parts.get(&part) else { continue };
             let tables: String = result.sections.iter().map(Section::page).collect();
             let text = format!("{}\n{tables}", describe_runs(&[result]));

@@ -319,7 +319,8 @@ pub fn clean_command(program: &Path, env: &[(&str, &str)]) -> Command {
     command
 }
 
-fn metric_in(text: &str, name: &str) -> Option<f64> {
+/// A metric's value in a page of metrics, selected as by [`Daemon::metric`].
+pub fn metric_in(text: &str, name: &str) -> Option<f64> {
     let series = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
         let rest = line.strip_prefix(name)?;
         // The name is followed by the value or by labels.

@@ -7,6 +7,7 @@ mod fixed;
 mod object;
 mod random;
 
+pub use object::Object;
 pub use random::Random;
 
 use families::Families;

@@ -84,9 +84,14 @@ pub struct Relay {
 impl Relay {
     /// Starts a relay to the first member of a cluster.
     pub async fn in_front_of(cluster: &Cluster, options: RelayOptions) -> Result<Relay> {
+        Relay::start(&cluster.endpoint(0), options).await
+    }
+
+    /// Starts a relay to a URL such as `http://127.0.0.1:2379`.
+    pub async fn start(url: &str, options: RelayOptions) -> Result<Relay> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let port = listener.local_addr()?.port();
-        let target = cluster.endpoint(0).replace("http://", "");
+        let target = url.replace("http://", "");
         let options = Arc::new(Mutex::new(options));
         let mut task = JoinSet::new();
         let shared = Arc::clone(&options);
@@ -109,7 +114,11 @@ impl Relay {
 
     /// The endpoint flag for connecting through this relay.
     pub fn flag(&self, side: Side) -> String {
-        format!("--{side}-endpoints=http://127.0.0.1:{}", self.port)
+        format!("--{side}-endpoints={}", self.url())
+    }
+
+    pub fn url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.port)
     }
 }
 

@@ -6,7 +6,7 @@ use super::Random;
 
 /// The target of an owner reference.
 #[derive(Clone, Debug)]
-pub(super) struct Owner {
+pub struct Owner {
     pub api_version: String,
     pub kind: String,
     pub name: String,
@@ -15,13 +15,15 @@ pub(super) struct Owner {
 
 /// An object's type and metadata.
 #[derive(Clone, Debug)]
-pub(super) struct Object {
+pub struct Object {
     pub api_version: String,
     pub kind: String,
     pub namespace: String,
     pub name: String,
     pub uid: String,
     pub labels: Vec<(String, String)>,
+    /// Only the protobuf form has them.
+    pub annotations: Vec<(String, String)>,
     pub owner: Option<Owner>,
 }
 
@@ -34,6 +36,7 @@ impl Object {
             name: name.to_owned(),
             uid: random.uid(),
             labels: vec![("app".to_owned(), name.to_owned())],
+            annotations: Vec::new(),
             owner: None,
         }
     }
@@ -48,15 +51,22 @@ impl Object {
         self
     }
 
-    /// The stored form of a built-in: `k8s\0`, then runtime.Unknown around an object whose field 1 is its ObjectMeta
-    /// and whose field 2 holds `bytes` of filler.
+    /// The stored form of a built-in whose field 2 holds `bytes` of filler.
     pub fn protobuf(&self, random: &mut Random, bytes: usize) -> Vec<u8> {
-        let mut object = Vec::with_capacity(bytes + 256);
-        field(&mut object, 1, &self.meta());
         let mut filler = Vec::with_capacity(bytes + 16);
         field(&mut filler, 1, b"data");
         field(&mut filler, 2, random.text(bytes).as_bytes());
-        field(&mut object, 2, &filler);
+        self.protobuf_with(&[(2, &filler)])
+    }
+
+    /// The stored form of a built-in: `k8s\0`, then runtime.Unknown around an object that has its ObjectMeta as field 1,
+    /// and these fields.
+    pub fn protobuf_with(&self, fields: &[(u64, &[u8])]) -> Vec<u8> {
+        let mut object = Vec::new();
+        field(&mut object, 1, &self.meta());
+        for (tag, content) in fields {
+            field(&mut object, *tag, content);
+        }
 
         let mut type_meta = Vec::new();
         field(&mut type_meta, 1, self.api_version.as_bytes());
@@ -82,11 +92,13 @@ impl Object {
         number(&mut created, 1, 1_760_000_000);
         number(&mut created, 2, 0);
         field(&mut meta, 8, &created);
-        for (name, value) in &self.labels {
-            let mut label = Vec::new();
-            field(&mut label, 1, name.as_bytes());
-            field(&mut label, 2, value.as_bytes());
-            field(&mut meta, 11, &label);
+        for (tag, entries) in [(11, &self.labels), (12, &self.annotations)] {
+            for (name, value) in entries {
+                let mut entry = Vec::new();
+                field(&mut entry, 1, name.as_bytes());
+                field(&mut entry, 2, value.as_bytes());
+                field(&mut meta, tag, &entry);
+            }
         }
         if let Some(owner) = &self.owner {
             let mut reference = Vec::new();
