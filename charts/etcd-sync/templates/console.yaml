@@ -57,6 +57,7 @@ spec:
             - {name: ETCD_SYNC_CONFIG, value: /etc/etcd-sync/config.yaml}
             # Copies of the journal, and what `prune`, `accept` and `rejoin` save.
             - {name: HOME, value: /work}
+            - {name: TMPDIR, value: /work}
           workingDir: /work
           resources:
             {{- toYaml .Values.console.resources | nindent 12 }}

@@ -243,7 +243,7 @@ impl Backup {
         let mut values = Vec::new();
         let mut bytes = 0;
         let mut fits = true;
-        read_saved_file(&self.path, |kv, reason| {
+        read_saved_file(&self.path, |kv, reason, _| {
             bytes += kv.value.len() as u64;
             fits &= (values.len() as u64) < SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX;
             values.extend(fits.then(|| (kv, reason.unwrap_or(Reason::Unknown))));

@@ -9,6 +9,7 @@ use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::saved::{SavedValue, all_saved};
+use etcd_sync_undo_log::Blob;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
 use super::precedence::Precedence;
@@ -39,17 +40,20 @@ impl Store {
 
     /// Deletes the entries whose values are `live` again, and returns their number. Other values of those keys stay, but
     /// no longer count as lost writes. A later restore would otherwise undo a deliberate deletion.
-    pub async fn delete_restored(&self, live: &HashMap<&Bytes, &Bytes>) -> Result<u64> {
-        let affected = self.values.iter().filter(|saved| live.contains_key(&saved.kv.key));
-        let (restored, others): (Vec<&SavedValue>, Vec<_>) =
-            affected.partition(|saved| *live[&saved.kv.key] == saved.kv.value);
-        for saved in others {
-            let Some(origin) = saved.origin.clone().filter(|origin| origin.reason.is_lost_write()) else { continue };
-            let key = self.keys.saved_run_entry(&Origin { reason: Reason::Replaced, ..origin }, &saved.kv.key);
-            let mut txn = self.deletion(saved);
-            txn.success.push(Op::Put { key, value: saved.kv.value.clone(), lease: 0 });
-            self.etcd.txn(txn).await?;
+    pub async fn delete_restored(&self, live: &HashMap<&Bytes, Blob>) -> Result<u64> {
+        let mut restored = Vec::new();
+        let mut relabelings = Vec::new();
+        for (saved, value) in self.values.iter().filter_map(|saved| Some((saved, live.get(&saved.kv.key)?))) {
+            if value.load()? == saved.kv.value {
+                restored.push(saved);
+            } else if let Some(origin) = saved.origin.clone().filter(|origin| origin.reason.is_lost_write()) {
+                let key = self.keys.saved_run_entry(&Origin { reason: Reason::Replaced, ..origin }, &saved.kv.key);
+                let mut txn = self.deletion(saved);
+                txn.success.push(Op::Put { key, value: saved.kv.value.clone(), lease: 0 });
+                relabelings.push(txn);
+            }
         }
+        iter(relabelings).map(|txn| self.etcd.txn(txn)).buffered(DELETIONS_AT_ONCE).try_collect::<Vec<_>>().await?;
         self.delete(restored).await
     }
 

@@ -1,17 +1,21 @@
 //! Reads and writes files of saved keys. A file is private, and is synced to disk before any key is deleted.
 
 use std::fs::{File, OpenOptions};
-use std::io::{BufRead, BufReader, BufWriter, ErrorKind, Read, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Read, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
+use bytes::Bytes;
 use common_runtime::progress::Progress;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_model::saved::{DecodedLine, Decoder, Encoder, FileHeader};
+use etcd_sync_model::saved::{self, DecodedLine, Decoder, Encoder, FileHeader, fingerprint};
+use etcd_sync_pair::spool::Spool;
+use etcd_sync_undo_log::{Blob, BlobStore};
 
 /// Only the owner may read values.
 const MODE: u32 = 0o600;
@@ -139,10 +143,31 @@ impl Drop for SavedFileWriter {
     }
 }
 
-/// Reads and verifies a file, and passes every key and its reason to `each`. The caller must not act on them before this
-/// returns, because the checksum is at the end.
-pub fn read_saved_file(path: &Path, mut each: impl FnMut(KeyValue, Option<Reason>)) -> Result<FileHeader> {
-    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+/// The line of one key in a file that was verified.
+struct SavedLine {
+    file: Arc<File>,
+    length: usize,
+    digest: [u8; 32],
+}
+
+impl BlobStore for SavedLine {
+    fn read(&self, offset: u64, _: usize) -> io::Result<Bytes> {
+        let changed =
+            || io::Error::other("the file of saved keys has changed since it was read: run the command again");
+        let mut line = vec![0; self.length];
+        match self.file.read_exact_at(&mut line, offset) {
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Err(changed()),
+            read => read?,
+        }
+        let (kv, _) = saved::key(&line).filter(|_| fingerprint(&line) == self.digest).ok_or_else(changed)?;
+        Ok(kv.value)
+    }
+}
+
+/// Reads and verifies a file, and passes every key to `each`, with its reason and a blob that reads its value again. The
+/// caller must not act on them before this returns, because the checksum is at the end.
+pub fn read_saved_file(path: &Path, mut each: impl FnMut(KeyValue, Option<Reason>, Blob)) -> Result<FileHeader> {
+    let file = Arc::new(File::open(path).with_context(|| format!("cannot read {}", path.display()))?);
     if file.metadata().is_ok_and(|data| data.len() > FILE_MAX) {
         bail!("{} is larger than {} GiB: check that this is the right file", path.display(), FILE_MAX >> 30);
     }
@@ -154,7 +179,10 @@ pub fn read_saved_file(path: &Path, mut each: impl FnMut(KeyValue, Option<Reason
     let unusable = || format!("{} cannot be used", path.display());
     let mut decoder = Decoder::default();
     let mut head = None;
-    let mut reader = BufReader::new(file);
+    let mut reader = BufReader::new(&*file);
+    // A pipe can be read only once.
+    let mut spool = (!file.metadata().is_ok_and(|data| data.is_file())).then(Spool::default);
+    let mut offset = 0;
     let mut line = Vec::new();
     let mut progress = Progress::new("reading the saved keys");
     let mut shown = Instant::now();
@@ -168,11 +196,20 @@ pub fn read_saved_file(path: &Path, mut each: impl FnMut(KeyValue, Option<Reason
         match decoder.line(&line).with_context(unusable)? {
             DecodedLine::Head(found) => head = Some(found),
             DecodedLine::Key(kv, reason) => {
-                each(kv, reason);
+                let value = match &mut spool {
+                    Some(spool) => spool.keep(&kv.value),
+                    None => {
+                        let saved =
+                            SavedLine { file: Arc::clone(&file), length: line.len(), digest: fingerprint(&line) };
+                        Blob::stored(Arc::new(saved), offset, kv.value.len())
+                    }
+                };
+                each(kv, reason, value);
                 keys += 1;
             }
             DecodedLine::Blank | DecodedLine::End => {}
         }
+        offset += line.len() as u64;
         if shown.elapsed() >= progress.interval() {
             progress.update(keys, head.as_ref().map_or(0, |head: &FileHeader| head.keys));
             shown = Instant::now();
@@ -185,7 +222,6 @@ pub fn read_saved_file(path: &Path, mut each: impl FnMut(KeyValue, Option<Reason
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use etcd_sync_core::etcd::cluster_id::ClusterId;
     use etcd_sync_model::saved::{FORMAT, SavedBy};
 
@@ -219,8 +255,24 @@ mod tests {
         assert_eq!(std::fs::metadata(&path)?.permissions().mode() & 0o7777, 0o600);
         assert!(SavedFileWriter::create(&path, &head()).is_err(), "a file was overwritten");
         let mut keys = Vec::new();
-        assert_eq!(read_saved_file(&path, |kv, _| keys.push(kv))?, head());
+        assert_eq!(read_saved_file(&path, |kv, _, _| keys.push(kv))?, head());
         assert_eq!(keys, [kv("/a"), kv("/b")]);
+        Ok(())
+    }
+
+    #[test]
+    fn value_is_read_again_only_while_its_line_is_unchanged() -> Result<()> {
+        let folder = tempfile::tempdir()?;
+        let path = folder.path().join("saved");
+        let mut saving = SavedFileWriter::create(&path, &head())?;
+        saving.add(&kv("/a"), Reason::Pruned)?;
+        saving.add(&kv("/b"), Reason::Pruned)?;
+        saving.finish()?;
+        let mut values = Vec::new();
+        read_saved_file(&path, |_, _, value| values.push(value))?;
+        std::fs::write(&path, std::fs::read_to_string(&path)?.replace("\"/a\"", "\"/c\""))?;
+        assert!(values[0].load().is_err());
+        assert_eq!(values[1].load()?, "value");
         Ok(())
     }
 
@@ -239,7 +291,7 @@ mod tests {
         let path = folder.path().join("saved");
         SavedFileWriter::create(&path, &head())?.keep_on_drop().add(&kv("/a"), Reason::Pruned)?;
         let mut keys = Vec::new();
-        read_saved_file(&path, |kv, _| keys.push(kv))?;
+        read_saved_file(&path, |kv, _, _| keys.push(kv))?;
         assert_eq!(keys, [kv("/a")]);
         Ok(())
     }

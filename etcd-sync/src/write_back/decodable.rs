@@ -28,7 +28,7 @@ const STABLE_TYPES: [(&str, &str); 15] = [
 ];
 
 /// The form in which an object is stored.
-#[derive(PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct StoredType {
     api_version: String,
     kind: String,

@@ -7,38 +7,27 @@ use anyhow::Result;
 use bytes::Bytes;
 use common_etcd::Etcd;
 use common_text::count;
-use etcd_sync_core::etcd::kv::{KeyValue, printable};
+use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::reverted::Marker;
-use etcd_sync_undo_log::REPLAY_BYTES_MAX;
+use etcd_sync_undo_log::Blob;
 
-use super::Selection;
 use super::destination::{Peer, Target};
 use super::plan::{Candidate, Origin};
 use super::source::Offer;
-use crate::output::refuse;
 use crate::saved::entries::{Store, precedence};
 use crate::saved::file::read_saved_file;
 use crate::saved::precedence::{Choice, Precedence};
 
-#[derive(Debug, thiserror::Error)]
-#[error("the saved values take more than {} MiB. Restore them in parts with --below", REPLAY_BYTES_MAX >> 20)]
-struct TooLarge;
-
 impl Offer {
-    pub fn from_file(path: &Path, selection: &Selection) -> Result<Offer> {
-        let mut all = SavedChoice::default();
-        let mut below = SavedChoice::default();
-        let head = read_saved_file(path, |kv, reason| {
-            let precedence = Precedence::in_file(all.values, reason);
-            if selection.below.is_empty() || selection.below.iter().any(|prefix| kv.key.starts_with(prefix)) {
-                below.add(kv.clone(), precedence.clone(), None);
-            }
-            all.add(kv, precedence, None);
+    /// The values stay in the file.
+    pub fn from_file(path: &Path) -> Result<Offer> {
+        let mut choice = SavedChoice::default();
+        let head = read_saved_file(path, |kv, reason, value| {
+            let precedence = Precedence::in_file(choice.values, reason);
+            choice.add(kv.key, value, precedence, None);
         })?;
         let place = format!("at {} from cluster {}", printable(head.at.as_bytes()), head.cluster);
-        // Selected objects bring along others, so the selection applies this early only if memory requires it.
-        let offer = all.finish(&place).or_else(|_| below.finish(&place))?;
-        Ok(Offer { file: Some(head), ..offer })
+        Ok(Offer { file: Some(head), ..choice.finish(&place) })
     }
 
     /// Records whether the offer is of a file that is from none of these clusters.
@@ -61,7 +50,7 @@ impl Offer {
         for etcd in target.readable_clusters() {
             stores.push(Store::read(etcd, &target.pair.keys).await?);
         }
-        let mut offer = Offer::from_stores(stores)?;
+        let mut offer = Offer::from_stores(stores);
         if !matches!(target.other, Peer::Read(_)) {
             offer.notes.push("Values that are saved in the other cluster are not included.".to_owned());
         }
@@ -69,16 +58,16 @@ impl Offer {
     }
 
     /// The first store must be that of the cluster that is written to.
-    pub fn from_stores(stores: Vec<Store>) -> Result<Offer> {
+    pub fn from_stores(stores: Vec<Store>) -> Offer {
         let mut choice = SavedChoice::default();
         for (number, store) in stores.iter().enumerate() {
             for saved in &store.values {
                 // An edit can be applied again only where it was made.
                 let marker = saved.marker.clone().filter(|_| number == 0);
-                choice.add(saved.kv.clone(), precedence(number, saved), marker);
+                choice.add(saved.kv.key.clone(), saved.kv.value.clone().into(), precedence(number, saved), marker);
             }
         }
-        Ok(Offer { stores, ..choice.finish("in etcd")? })
+        Offer { stores, ..choice.finish("in etcd") }
     }
 }
 
@@ -87,32 +76,24 @@ impl Offer {
 struct SavedChoice {
     candidates: BTreeMap<Bytes, Choice<Candidate>>,
     values: usize,
-    bytes: usize,
 }
 
 impl SavedChoice {
-    fn add(&mut self, kv: KeyValue, precedence: Precedence, marker: Option<Marker>) {
+    fn add(&mut self, key: Bytes, value: Blob, precedence: Precedence, marker: Option<Marker>) {
         self.values += 1;
-        self.bytes += kv.key.len() + kv.value.len();
-        if self.bytes <= REPLAY_BYTES_MAX {
-            let origin = if precedence.is_lost_write() { Origin::LostWrite } else { Origin::OtherValue };
-            let candidate =
-                Candidate { key: kv.key.clone(), earlier: Some(kv.value), origin, marker, ..Candidate::default() };
-            self.candidates.entry(kv.key).or_default().offer(candidate, precedence);
-        }
+        let origin = if precedence.is_lost_write() { Origin::LostWrite } else { Origin::OtherValue };
+        let candidate = Candidate { key: key.clone(), earlier: Some(value), origin, marker, ..Candidate::default() };
+        self.candidates.entry(key).or_default().offer(candidate, precedence);
     }
 
-    fn finish(self, place: &str) -> Result<Offer> {
-        if self.bytes > REPLAY_BYTES_MAX {
-            return refuse(TooLarge);
-        }
+    fn finish(self, place: &str) -> Offer {
         let older = (self.values - self.candidates.len()) as u64;
         let note = format!("Some keys were saved more than once. The plan omits {}.", count(older, "older value"));
-        Ok(Offer {
+        Offer {
             description: format!("of {}, saved {place}", count(self.values as u64, "value")),
             candidates: self.candidates.into_values().filter_map(Choice::into_chosen).collect(),
             notes: Vec::from_iter((older > 0).then_some(note)),
             ..Offer::default()
-        })
+        }
     }
 }

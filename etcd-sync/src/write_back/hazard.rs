@@ -111,15 +111,33 @@ pub(super) fn of_revert(scope: &Scope, keyring: &Keyring, present: &KeyValue, ea
     }
 }
 
-/// Checks that the API server can decode a custom object with this CRD. One that it cannot decode makes every list fail.
-pub(super) fn of_custom_object(keyring: &Keyring, crd: &KeyValue, header: &Header) -> Option<Hazard> {
-    let crd = Fields::of(keyring, crd)?;
-    let stored: Vec<String> = crd.all(STORED_VERSIONS).iter().map(Fields::to_text).collect();
-    let versions = if stored.is_empty() { versions(&crd) } else { stored };
-    let has_version = versions.is_empty() || versions.iter().any(|name| name == version_name(&header.api_version));
-    let has_kind = ["", &header.kind].contains(&&*crd.text(CRD_KIND));
-    let has_scope = header.namespace.is_empty() || crd.text(CRD_SCOPE) != "Cluster";
-    (!(has_version && has_kind && has_scope)).then_some(Hazard::UnknownVersion)
+/// The fields of a CRD that decide whether the API server can decode a custom object.
+#[derive(Clone, Debug)]
+pub(super) struct Definition {
+    versions: Vec<String>,
+    kind: String,
+    is_cluster_scoped: bool,
+}
+
+impl Definition {
+    pub(super) fn of(keyring: &Keyring, crd: &KeyValue) -> Option<Definition> {
+        let crd = Fields::of(keyring, crd)?;
+        let stored: Vec<String> = crd.all(STORED_VERSIONS).iter().map(Fields::to_text).collect();
+        Some(Definition {
+            versions: if stored.is_empty() { versions(&crd) } else { stored },
+            kind: crd.text(CRD_KIND),
+            is_cluster_scoped: crd.text(CRD_SCOPE) == "Cluster",
+        })
+    }
+
+    /// Checks a custom object. One that the API server cannot decode makes every list fail.
+    pub(super) fn check(&self, header: &Header) -> Option<Hazard> {
+        let Definition { versions, kind, is_cluster_scoped } = self;
+        let has_version = versions.is_empty() || versions.iter().any(|name| name == version_name(&header.api_version));
+        let has_kind = kind.is_empty() || *kind == header.kind;
+        let has_scope = header.namespace.is_empty() || !is_cluster_scoped;
+        (!(has_version && has_kind && has_scope)).then_some(Hazard::UnknownVersion)
+    }
 }
 
 /// Whether an `earlier` StatefulSet would delete claims after it has adopted the pods of the `present` one.

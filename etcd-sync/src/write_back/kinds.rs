@@ -3,6 +3,7 @@
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::definition::Version;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::object::plural::{Spelling, plural};
 use etcd_sync_model::recovery::fields::{Fields, Path};
 
 /// Source: the methods `ShortNames` in kubernetes/pkg/registry and in apiextensions-apiserver.
@@ -38,6 +39,25 @@ const SHORT_NAMES: [(&str, &str); 29] = [
     ("vac", "volumeattributesclasses"),
 ];
 
+/// Common built-in resources that have no short name.
+const OTHER_RESOURCES: [&str; 6] = ["clusterrolebindings", "clusterroles", "jobs", "rolebindings", "roles", "secrets"];
+
+/// Splits a normalized name, or that of a CRD, into the kind or resource and the group.
+pub fn split(name: &str) -> (&str, Option<&str>) {
+    name.split_once('.').map_or((name, None), |(kind, group)| (kind, Some(group)))
+}
+
+/// Whether a normalized name without a group is a resource, or its regular singular.
+pub fn names_resource(kind: &str, resource: &str) -> bool {
+    resource == kind || resource == plural(kind, Spelling::ApiMachinery)
+}
+
+/// Whether a normalized name is known to be that of a built-in resource.
+pub fn is_built_in(wanted: &str) -> bool {
+    let mut resources = SHORT_NAMES.into_iter().map(|(_, resource)| resource).chain(OTHER_RESOURCES);
+    resources.any(|resource| names_resource(wanted, resource))
+}
+
 /// Returns a name in lower case, without its version, and with the plural for a built-in short name.
 pub fn normalize(wanted: &str) -> String {
     let wanted = wanted.to_lowercase();
@@ -45,8 +65,8 @@ pub fn normalize(wanted: &str) -> String {
     if parts.get(1).is_some_and(|version| Version::of(version) != Version::default()) {
         parts.remove(1);
     }
-    if let Some((_, plural)) = SHORT_NAMES.iter().find(|(short, _)| parts.first() == Some(short)) {
-        parts[0] = plural;
+    if let Some((_, resource)) = SHORT_NAMES.iter().find(|(short, _)| parts.first() == Some(short)) {
+        parts[0] = resource;
     }
     parts.join(".")
 }

@@ -10,12 +10,10 @@ use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_pair::read::{read_error, read_within};
-use futures_util::stream::{StreamExt, TryStreamExt, iter};
+use futures_util::TryStreamExt;
 
 /// The timeout for the first request to a cluster that may be permanently lost.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
-
-const READS_AT_ONCE: usize = 128;
 
 /// Whether the primary has the key in scope. A key with a lease is never in scope.
 pub async fn on_primary(primary: &Etcd, scope: &Scope, key: &Bytes) -> Result<bool, Error> {
@@ -34,8 +32,8 @@ pub async fn keys_on_primary(
     keys: impl Iterator<Item = &Bytes>,
 ) -> Result<(ClusterId, HashSet<Bytes>), ReadError> {
     let id = read_within(TIMEOUT, primary.identity()).await?.cluster_id;
-    let find = async |key: &Bytes| on_primary(primary, scope, key).await.map(|is_found| is_found.then(|| key.clone()));
-    let found: Vec<Option<Bytes>> =
-        iter(keys).map(find).buffered(READS_AT_ONCE).try_collect().await.map_err(read_error)?;
-    Ok((id, found.into_iter().flatten().collect()))
+    let reads = primary.read_many(keys.map(|key| ReadRange::single(key.clone(), true, 0)).collect());
+    let pages: Vec<_> = reads.try_collect().await.map_err(read_error)?;
+    let found = pages.into_iter().flat_map(|page| page.kvs).filter(|kv| scope.decide_kv(kv) == Decision::InScope);
+    Ok((id, found.map(|kv| kv.key).collect()))
 }

@@ -1,11 +1,14 @@
 //! The operator's choice of objects.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use common_text::quoted;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::object::plural::{Spelling, plural};
+use etcd_sync_core::scope::content::crd_name;
 use etcd_sync_core::scope::directory::directory_of;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_model::recovery::object;
@@ -27,6 +30,30 @@ pub struct Selection {
 impl Selection {
     pub fn is_empty(&self) -> bool {
         *self == Selection::default()
+    }
+
+    /// Whether a CRD may define one of the kinds.
+    pub fn may_name_custom_kind(&self) -> bool {
+        self.possible_custom_kinds().next().is_some()
+    }
+
+    /// Those of the `crds` whose values may have another name for one of the kinds. As in kubectl, the name of a resource
+    /// takes precedence over the short names of others.
+    pub fn crds_to_read(&self, scope: &Scope, crds: &[Bytes]) -> Vec<Bytes> {
+        let mut needed = BTreeSet::new();
+        for wanted in self.possible_custom_kinds() {
+            let (kind, group) = kinds::split(&wanted);
+            let named = crds.iter().filter_map(|key| Some((key, kinds::split(crd_name(scope, key)?))));
+            let in_group = Vec::from_iter(named.filter(|(_, (_, defined))| group.is_none() || *defined == group));
+            if !in_group.iter().any(|(_, (resource, _))| kinds::names_resource(kind, resource)) {
+                needed.extend(in_group.into_iter().map(|(key, _)| key.clone()));
+            }
+        }
+        Vec::from_iter(needed)
+    }
+
+    fn possible_custom_kinds(&self) -> impl Iterator<Item = String> {
+        self.kinds.iter().map(|kind| kinds::normalize(kind)).filter(|kind| !kinds::is_built_in(kind))
     }
 
     /// Adds the resource of a CRD, if one of the kinds is another name for it.
@@ -95,12 +122,11 @@ fn any_or_empty<T>(list: &[T], matches: impl Fn(&T) -> bool) -> bool {
 fn is_of_kind(scope: &Scope, key: &[u8], wanted: &str) -> bool {
     let Some(object) = object::name(scope, key) else { return false };
     let wanted = kinds::normalize(wanted);
-    let (kind, group) = wanted.split_once('.').map_or((&wanted[..], None), |(kind, group)| (kind, Some(group)));
+    let (kind, group) = kinds::split(&wanted);
     // The key of a built-in resource has no group, so compare the directories.
     let is_in_group = |group: &str| {
         let directory = directory_of(&format!("{}.{group}", object.resource));
         directory.is_some_and(|directory| directory.trim_end_matches('/').as_bytes() == object::directory(scope, key))
     };
-    (object.resource == kind || object.resource == plural(kind, Spelling::ApiMachinery))
-        && group.is_none_or(is_in_group)
+    kinds::names_resource(kind, object.resource) && group.is_none_or(is_in_group)
 }

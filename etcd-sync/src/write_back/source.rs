@@ -1,22 +1,16 @@
 //! The values that a source offers to a restore.
 
-use common_etcd::{Error, Etcd};
-use common_kms::Encryption;
+use bytes::Bytes;
 use common_runtime::clock::now_ms;
 use common_text::{UnixMs, ago, moment};
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::paused::Paused;
-use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_model::recovery::brake::UnrelatedDeletions;
-use etcd_sync_model::recovery::object::is_crd;
 use etcd_sync_model::saved::FileHeader;
-use etcd_sync_undo_log::Moment;
+use etcd_sync_undo_log::{Blob, Moment};
 use serde::Serialize;
 
-use super::Selection;
 use super::plan::Candidate;
-use super::read::read_values;
 use crate::saved::entries::Store;
 
 #[derive(Default)]
@@ -58,6 +52,13 @@ pub struct SnapshotFacts {
     pub other_cluster: Option<bool>,
 }
 
+impl Offer {
+    /// The keys whose earlier values are known, with those values.
+    pub fn values(&self) -> impl Iterator<Item = (&Bytes, &Blob)> {
+        self.candidates.iter().filter_map(|one| Some((&one.key, one.earlier.as_ref()?)))
+    }
+}
+
 impl SnapshotFacts {
     pub fn description(&self) -> String {
         let age = match self.newest_object_ms {
@@ -81,20 +82,4 @@ impl SnapshotFacts {
         ];
         notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()).collect()
     }
-}
-
-/// Lets a selection know the names from the CRDs in a cluster, and from those among `earlier` values.
-pub async fn resolve_kinds(
-    selection: &mut Selection,
-    etcd: &Etcd,
-    scope: &Scope,
-    encryption: &Encryption,
-    earlier: impl IntoIterator<Item = KeyValue>,
-) -> Result<(), Error> {
-    if selection.kinds.is_empty() {
-        return Ok(());
-    }
-    let mut learn = |crd: KeyValue| selection.learn_kind(&encryption.keyring, &crd);
-    earlier.into_iter().filter(|kv| is_crd(scope, &kv.key)).for_each(&mut learn);
-    read_values(etcd, encryption, scope.ranges_below(CRDS), usize::MAX, learn).await
 }

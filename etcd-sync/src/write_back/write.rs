@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_etcd::{Error, WriteError};
-use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families::Item;
@@ -28,7 +27,7 @@ pub async fn write(
     keyring: &Keyring,
     plan: &mut WriteBackPlan,
 ) -> Result<()> {
-    let items: Vec<Item> = plan.items.iter().map(|item| Item::new(scope, keyring, &item.earlier)).collect();
+    let items: Vec<Item> = plan.items.iter().map(|item| item.earlier.order.clone()).collect();
     let planned: Vec<usize> = (0..items.len()).filter(|&index| plan.items[index].is_planned()).collect();
     let fence = Restore { destination, scope, keyring, plan: RefCell::new(plan), changed: RefCell::default() };
     let etcd = destination.etcd();
@@ -95,16 +94,17 @@ struct Restore<'a> {
 impl Fence for Restore<'_> {
     type Error = anyhow::Error;
 
+    const TRANSACTIONS_AT_ONCE: usize = 8;
+
     async fn prepare(&self, batch: &[usize]) -> Result<Vec<Write>> {
         let mut plan = self.plan.borrow_mut();
-        plan.skip_changed(&self.changed.take(), self.scope, self.keyring);
-        let write = |&index: &usize| {
+        plan.skip_changed(&self.changed.take(), self.scope);
+        let write = |&index: &usize| -> Result<Write> {
             let item = &plan.items[index];
-            let KeyValue { key, value, .. } = item.earlier.clone();
             let expected = Some(item.current.as_ref().map_or(0, |kv| kv.mod_revision));
-            item.is_planned().then_some(Write { index, key, value, expected })
+            Ok(Write { index, key: item.earlier.key.clone(), value: item.earlier.value.load()?, expected })
         };
-        Ok(batch.iter().filter_map(write).collect())
+        batch.iter().filter(|&&index| plan.items[index].is_planned()).map(write).collect()
     }
 
     async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a> {

@@ -23,6 +23,7 @@ pub mod record;
 pub mod saved;
 pub mod sighting;
 pub mod situation;
+pub mod spool;
 pub mod starting;
 pub mod undo_log;
 pub mod workloads;

@@ -7,14 +7,14 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::PrimaryRevision;
 
-use crate::entry::{Commit, EntryKind};
+use crate::entry::{Commit, EntryKind, Version};
 use crate::log::{Damaged, UndoLog};
 use crate::moment::Moment;
 use crate::replay::{EarlierValue, Replay};
 use crate::span::Ending;
 use crate::target::{Target, Unreachable};
 
-/// A span in memory.
+/// A span, as a command reads it.
 #[derive(Clone)]
 pub struct Part {
     pub log: UndoLog,
@@ -31,8 +31,8 @@ pub struct History {
 }
 
 /// The earlier values that a history knows.
-pub struct Replayed {
-    pub values: BTreeMap<Bytes, EarlierValue>,
+pub struct Replayed<V> {
+    pub values: BTreeMap<Bytes, EarlierValue<V>>,
     /// The first gap. Any other key may have changed in it.
     pub gap: Option<Unrecorded>,
 }
@@ -137,16 +137,30 @@ impl History {
     }
 
     /// Like [`UndoLog::replay`]. A key whose first recorded change follows a gap is uncertain, and has no value.
-    pub fn replay(&self, revision: PrimaryRevision) -> Result<Replayed, Unreachable> {
-        self.run(revision, Replay::new(revision, false))
+    ///
+    /// `keep` gets a key and its value, and returns the form in which that is kept. The value is a slice of its segment.
+    pub fn replay<V>(
+        &self,
+        revision: PrimaryRevision,
+        keep: impl FnMut(&[u8], &Version) -> V,
+    ) -> Result<Replayed<V>, Unreachable> {
+        self.run(revision, Replay::new(revision, false, keep))
     }
 
-    /// Returns the last value of each key that the primary deleted after `revision`.
-    pub fn replay_deletions(&self, revision: PrimaryRevision) -> Result<Replayed, Unreachable> {
-        self.run(revision, Replay::new(revision, true))
+    /// Like [`Self::replay`], with the last value of each key that the primary deleted after `revision`.
+    pub fn replay_deletions<V>(
+        &self,
+        revision: PrimaryRevision,
+        keep: impl FnMut(&[u8], &Version) -> V,
+    ) -> Result<Replayed<V>, Unreachable> {
+        self.run(revision, Replay::new(revision, true, keep))
     }
 
-    fn run(&self, revision: PrimaryRevision, mut replay: Replay) -> Result<Replayed, Unreachable> {
+    fn run<V>(
+        &self,
+        revision: PrimaryRevision,
+        mut replay: Replay<V, impl FnMut(&[u8], &Version) -> V>,
+    ) -> Result<Replayed<V>, Unreachable> {
         let mut gap = None;
         for (index, part) in self.parts.iter().enumerate().skip(self.index_of(Target::Revision(revision))) {
             replay.read(&part.log)?;

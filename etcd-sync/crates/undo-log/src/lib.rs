@@ -27,7 +27,7 @@
 //!     latest: PrimaryRevision(12),
 //!     complete_ms: UnixMs::ZERO,
 //!     resync_revision: PrimaryRevision::ZERO,
-//!     segments: vec![segment.compress()],
+//!     segments: vec![segment.compress().into()],
 //! };
 //!
 //! let values = log.replay(PrimaryRevision(11))?;
@@ -36,6 +36,7 @@
 //! ```
 
 mod assembler;
+mod blob;
 mod entry;
 mod head;
 mod history;
@@ -54,6 +55,7 @@ mod target;
 mod tests;
 
 pub use assembler::{Assembler, RevisionEvents};
+pub use blob::{Blob, BlobStore};
 pub use entry::{Commit, Entry, EntryKind, Version};
 pub use head::{Gap, Head};
 pub use history::{History, Part, Replayed, Unrecorded};

@@ -1,15 +1,15 @@
-//! One span of the undo log in memory, as a command reads it.
+//! One span of the undo log, as a command reads it.
 
-use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::link::state::PrimaryContact;
 use etcd_sync_core::revision::PrimaryRevision;
 
+use crate::blob::Blob;
 use crate::entry::Commit;
 use crate::moment::Moment;
 use crate::segment::Segment;
 
-/// Maximum size of the values that a replay holds in memory.
+/// Maximum size of the values that a replay keeps.
 pub const REPLAY_BYTES_MAX: usize = 1 << 30;
 
 /// The changes from the earliest reachable moment up to the standby's checkpoint.
@@ -23,7 +23,7 @@ pub struct UndoLog {
     /// The revision of the changes that a resync has applied after `latest`. 0 if there are none.
     pub resync_revision: PrimaryRevision,
     /// The compressed segments, oldest first.
-    pub segments: Vec<Bytes>,
+    pub segments: Vec<Blob>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,10 +41,11 @@ impl UndoLog {
         }
     }
 
-    /// Passes each commit to `each`, oldest first. Only one segment is decompressed at a time.
+    /// Passes each commit to `each`, oldest first. Only one segment is in memory at a time.
     pub fn for_each_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Damaged> {
         for segment in &self.segments {
-            for mut commit in Segment::commits(segment).ok_or(Damaged)? {
+            let commits = Segment::commits(&segment.load().map_err(|_| Damaged)?).ok_or(Damaged)?;
+            for mut commit in commits {
                 if commit.is_resync {
                     commit.entries.iter_mut().for_each(|entry| entry.revision = self.resync_revision.get());
                 }

@@ -15,9 +15,9 @@ use crate::target::Unreachable;
 
 /// The value of a key at the revision of a replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EarlierValue {
+pub struct EarlierValue<V = Version> {
     /// `None` if the primary did not have the key.
-    pub version: Option<Version>,
+    pub version: Option<V>,
     /// Only other clients of the standby have changed the key since. Without a version, they have created it.
     pub is_displaced: bool,
     /// The standby's copy was damaged before the log began, or the key was first recorded after a gap. So the primary
@@ -25,14 +25,15 @@ pub struct EarlierValue {
     pub is_uncertain: bool,
 }
 
-#[derive(Default)]
-pub(crate) struct Replay {
+pub(crate) struct Replay<V, K> {
     revision: PrimaryRevision,
     /// Ignores creations and edits, so each key gets the value that it had before its deletion.
     only_deletions: bool,
-    values: BTreeMap<Bytes, EarlierValue>,
-    /// For keys that other clients changed after the leader's last write: the value before the first change.
-    displaced: HashMap<Bytes, Option<Version>>,
+    /// Stores a replaced value. It must not return a slice, which would keep its whole segment in memory.
+    keep: K,
+    values: BTreeMap<Bytes, EarlierValue<V>>,
+    /// For keys that other clients changed after the leader's last write: the value before the first change, and its size.
+    displaced: HashMap<Bytes, (Option<V>, usize)>,
     /// The keys that the primary deleted up to `revision`, and has not written since.
     absent: HashSet<Bytes>,
     bytes: usize,
@@ -46,15 +47,26 @@ impl UndoLog {
     /// Returns the earlier value of each key that may have changed after `revision`. The standby still has the values of
     /// all other keys.
     pub fn replay(&self, revision: PrimaryRevision) -> Result<BTreeMap<Bytes, EarlierValue>, Unreachable> {
-        let mut replay = Replay::new(revision, false);
+        let copy = |_: &[u8], version: &Version| Version { value: Bytes::copy_from_slice(&version.value), ..*version };
+        let mut replay = Replay::new(revision, false, copy);
         replay.read(self)?;
         Ok(replay.finish())
     }
 }
 
-impl Replay {
-    pub(crate) fn new(revision: PrimaryRevision, only_deletions: bool) -> Replay {
-        Replay { revision, only_deletions, ..Replay::default() }
+impl<V, K: FnMut(&[u8], &Version) -> V> Replay<V, K> {
+    pub(crate) fn new(revision: PrimaryRevision, only_deletions: bool, keep: K) -> Self {
+        Replay {
+            revision,
+            only_deletions,
+            keep,
+            values: BTreeMap::new(),
+            displaced: HashMap::default(),
+            absent: HashSet::default(),
+            bytes: 0,
+            is_after_gap: false,
+            terminating: HashSet::default(),
+        }
     }
 
     pub(crate) fn read(&mut self, log: &UndoLog) -> Result<(), Unreachable> {
@@ -72,7 +84,7 @@ impl Replay {
         if self.only_deletions {
             return;
         }
-        for (key, version) in self.displaced.extract_if(|_, version| version.is_some()) {
+        for (key, (version, _)) in self.displaced.extract_if(|_, (version, _)| version.is_some()) {
             self.values.insert(key, EarlierValue { version, is_displaced: false, is_uncertain: false });
         }
         self.absent.clear();
@@ -84,9 +96,9 @@ impl Replay {
         !self.terminating.is_empty()
     }
 
-    pub(crate) fn finish(self) -> BTreeMap<Bytes, EarlierValue> {
+    pub(crate) fn finish(self) -> BTreeMap<Bytes, EarlierValue<V>> {
         let Replay { mut values, displaced, .. } = self;
-        for (key, version) in displaced {
+        for (key, (version, _)) in displaced {
             values.insert(key, EarlierValue { version, is_displaced: true, is_uncertain: false });
         }
         values
@@ -109,19 +121,19 @@ impl Replay {
             if !self.displaced.contains_key(&entry.key) && !self.is_after_gap {
                 // A recorder that has just started does not know the local objects that the ledger does not list yet.
                 let previous = entry.previous.filter(|_| !self.absent.contains(&entry.key));
-                let (key, previous) = self.copy(&entry.key, previous);
-                self.displaced.insert(key, previous);
+                let kept = self.store(&entry.key, previous);
+                self.displaced.insert(Bytes::copy_from_slice(&entry.key), kept);
             }
             return;
         }
         let displaced = self.displaced.remove(&entry.key);
-        self.bytes -= displaced.as_ref().map_or(0, |version| size(&entry.key, version.as_ref()));
+        self.bytes -= displaced.as_ref().map_or(0, |(_, size)| *size);
         if self.absent.remove(&entry.key) {
-            self.bytes -= size(&entry.key, None);
+            self.bytes -= entry.key.len();
         }
         if kind == EntryKind::Deleted && PrimaryRevision(entry.revision) <= self.revision {
-            let (key, _) = self.copy(&entry.key, None);
-            self.absent.insert(key);
+            self.bytes += entry.key.len();
+            self.absent.insert(Bytes::copy_from_slice(&entry.key));
         }
         let is_ignored = self.only_deletions && matches!(kind, EntryKind::Created | EntryKind::Updated);
         if is_ignored || kind == EntryKind::Repaired || PrimaryRevision(entry.revision) <= self.revision {
@@ -129,25 +141,24 @@ impl Replay {
         }
         // Only the leader writes waiting values.
         let was_waiting = entry.previous.as_ref().is_some_and(|previous| previous.is_waiting);
-        let (version, is_uncertain) = match displaced {
-            _ if self.is_after_gap => (None, kind != EntryKind::Created),
-            _ if kind == EntryKind::Created || was_waiting => (entry.previous, false),
-            Some(Some(displaced)) => (Some(displaced), false),
-            Some(None) => (None, entry.is_damaged),
-            None => (entry.previous, entry.is_damaged),
+        let key = Bytes::copy_from_slice(&entry.key);
+        let ((version, _), is_uncertain) = match displaced {
+            _ if self.is_after_gap => (self.store(&key, None), kind != EntryKind::Created),
+            _ if kind == EntryKind::Created || was_waiting => (self.store(&key, entry.previous), false),
+            Some((version, size)) => {
+                self.bytes += size;
+                let is_uncertain = version.is_none() && entry.is_damaged;
+                ((version, size), is_uncertain)
+            }
+            None => (self.store(&key, entry.previous), entry.is_damaged),
         };
-        let (key, version) = self.copy(&entry.key, version);
         self.values.insert(key, EarlierValue { version, is_displaced: false, is_uncertain });
     }
 
-    /// Copies a key and its value, because slices would keep their whole segment in memory.
-    fn copy(&mut self, key: &[u8], version: Option<Version>) -> (Bytes, Option<Version>) {
-        self.bytes += size(key, version.as_ref());
-        let version = version.map(|version| Version { value: Bytes::copy_from_slice(&version.value), ..version });
-        (Bytes::copy_from_slice(key), version)
+    /// Keeps a value, and counts its size with that of its key.
+    fn store(&mut self, key: &[u8], version: Option<Version>) -> (Option<V>, usize) {
+        let size = key.len() + version.as_ref().map_or(0, |version| version.value.len());
+        self.bytes += size;
+        (version.map(|version| (self.keep)(key, &version)), size)
     }
-}
-
-fn size(key: &[u8], version: Option<&Version>) -> usize {
-    key.len() + version.map_or(0, |version| version.value.len())
 }

@@ -26,7 +26,7 @@ fn log(commits: Vec<(u64, u64, Entry)>) -> UndoLog {
         latest: PrimaryRevision(latest),
         complete_ms: UnixMs(8_000),
         resync_revision: PrimaryRevision::ZERO,
-        segments: vec![segment.compress()],
+        segments: vec![segment.compress().into()],
     }
 }
 
@@ -124,7 +124,7 @@ fn replay_of_deletions_returns_the_last_value_of_a_key_that_was_created_and_edit
         (0, 0, entry("a", EntryKind::Deleted, 14, Some("marked"))),
     ]);
     let values = History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None })
-        .replay_deletions(PrimaryRevision(10))
+        .replay_deletions(PrimaryRevision(10), |_, version| version.clone())
         .unwrap()
         .values;
     assert_eq!(values[&b"a"[..]].version.as_ref().unwrap().value, "edited");
@@ -133,20 +133,21 @@ fn replay_of_deletions_returns_the_last_value_of_a_key_that_was_created_and_edit
 #[test]
 fn truncated_segment_is_reported_as_damage() {
     let mut log = log(vec![(0, 0, update(11))]);
-    log.segments[0] = log.segments[0].slice(..log.segments[0].len() - 1);
+    let whole = log.segments[0].load().unwrap();
+    log.segments[0] = whole.slice(..whole.len() - 1).into();
     assert_eq!(log.replay(PrimaryRevision(10)), Err(Unreachable::Damaged(Damaged)));
 }
 
 #[test]
 fn concatenated_segments_are_one_segment_and_a_changed_byte_is_damage() {
     let mut both = log(vec![(0, 0, update(11))]);
-    let second = log(vec![(0, 0, entry("b", EntryKind::Deleted, 12, Some("old")))]).segments.remove(0);
-    let mut bytes = [&both.segments[0][..], &Segment::default().compress(), &second].concat();
-    both.segments[0] = bytes.clone().into();
+    let second = log(vec![(0, 0, entry("b", EntryKind::Deleted, 12, Some("old")))]).segments[0].load().unwrap();
+    let mut bytes = [both.segments[0].load().unwrap(), Segment::default().compress(), second].concat();
+    both.segments[0] = Bytes::from(bytes.clone()).into();
     assert_eq!(both.replay(PrimaryRevision(10)).unwrap().len(), 2);
     let value = bytes.windows(3).rposition(|window| window == b"old").unwrap();
     bytes[value] = b'O';
-    both.segments[0] = bytes.into();
+    both.segments[0] = Bytes::from(bytes).into();
     assert_eq!(both.replay(PrimaryRevision(10)), Err(Unreachable::Damaged(Damaged)));
 }
 
@@ -285,7 +286,8 @@ fn revisions_of_another_or_a_restored_primary_form_another_history() {
 fn value_from_after_a_gap_is_not_taken_for_the_one_before_it() {
     let gap = Ending::Gap(GapReason::Compaction);
     for (ending, revision, is_known) in [(gap, 20, false), (gap, 11, true), (Ending::Resync, 20, true)] {
-        let Replayed { values, gap } = two_spans(ending, 1, revision)[0].replay(PrimaryRevision(10)).unwrap();
+        let Replayed { values, gap } =
+            two_spans(ending, 1, revision)[0].replay(PrimaryRevision(10), |_, _| ()).unwrap();
         assert!(values[&b"a"[..]].version.is_some());
         assert_eq!([values[&b"b"[..]].version.is_some(), gap.is_none()], [is_known; 2]);
     }

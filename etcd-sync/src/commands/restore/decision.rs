@@ -13,7 +13,7 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::{SpaceEstimate, growth_by};
+use etcd_sync_pair::cluster::space::{self, SpaceEstimate, growth_by};
 use etcd_sync_pair::compare::exact::CheckError;
 
 use super::flags::{SectionAction, WriteBackArgs};
@@ -132,7 +132,7 @@ pub(super) fn decide(request: &Request<'_>, facts: &RestoreFacts, answers: &Answ
 pub(super) fn growth(plan: &WriteBackPlan, cluster: &ClusterFacts) -> u64 {
     let stores_backup = matches!(cluster, ClusterFacts::Primary { stores_backup: true, .. });
     let saved = plan.planned().filter_map(|item| item.current.as_ref()).filter(|_| stores_backup);
-    growth_by(plan.planned().map(|item| &item.earlier).chain(saved))
+    space::growth(plan.planned().map(|item| item.earlier.size())) + growth_by(saved)
 }
 
 /// One decision in the making.

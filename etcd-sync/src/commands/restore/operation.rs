@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use bytes::Bytes;
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_config::Config;
@@ -11,11 +12,11 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::recovery::object::key_value;
 use etcd_sync_model::saved::{Location, SavedBy};
-use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate, growth_by};
+use etcd_sync_pair::cluster::space::{self, SpaceBudget, SpaceEstimate};
 use etcd_sync_pair::migrate::move_roles;
 use etcd_sync_pair::record::snapshot::read_snapshot;
+use etcd_sync_undo_log::Blob;
 
 use super::decision::{ClusterFacts, Request, RestoreFacts, decide, growth};
 use super::flags::WriteBackArgs;
@@ -28,7 +29,7 @@ use crate::write_back::destination::{Destination, Target};
 use crate::write_back::plan::{Item, Options, Origin, State, WriteBackPlan};
 use crate::write_back::primary::keys_on_primary;
 use crate::write_back::read::ObjectReader;
-use crate::write_back::source::{Offer, resolve_kinds};
+use crate::write_back::source::Offer;
 use crate::write_back::write::write;
 
 const NOT_RESTORED: &str = "nothing was restored";
@@ -122,8 +123,8 @@ impl<F: AsyncFn() -> Result<Source>> Operation for Restore<'_, F> {
             tracing::info!(key = %printable(&item.earlier.key), state = ?item.state, "restored");
         }
         written?;
-        let live = report.chosen.items.iter().filter_map(live_value);
-        let live: HashMap<_, _> = live.map(|kv| (&kv.key, &kv.value)).collect();
+        let live = report.chosen.items.iter().filter_map(|item| Some((&item.earlier.key, live_value(item)?)));
+        let live: HashMap<&Bytes, Blob> = live.collect();
         for store in &facts.offer.stores {
             match store.delete_restored(&live).await {
                 Ok(cleared) => report.cleared += cleared,
@@ -151,10 +152,8 @@ impl<F> Restore<'_, F> {
         let Source { destination, offer, scope, selection } = source;
         let Request { command, args, keyring, .. } = self.request;
         let reader = ObjectReader { etcd: destination.etcd(), scope, encryption: self.encryption };
-        let mut candidates = std::mem::take(&mut offer.candidates);
-        reader.add_current(&mut candidates).await?;
-        let earlier = candidates.iter().filter_map(|one| Some(key_value(&one.key, one.earlier.as_ref()?)));
-        resolve_kinds(selection, reader.etcd, scope, self.encryption, earlier).await?;
+        reader.resolve_kinds(selection, offer.values()).await?;
+        let candidates = std::mem::take(&mut offer.candidates);
         let expects_match = (offer.moment.is_some() || !selection.is_empty()) && !offer.paused.lacks_objects();
         let matches_nothing = expects_match && !candidates.iter().any(|one| selection.matches(scope, &one.key));
         let options = Options {
@@ -167,7 +166,7 @@ impl<F> Restore<'_, F> {
             paused: &offer.paused,
             now_ms: now_ms(),
         };
-        let mut plan = WriteBackPlan::new(options, candidates);
+        let mut plan = Box::pin(reader.plan(options, candidates)).await?;
         // A snapshot offers only some of its other keys, so their number would mislead.
         if offer.snapshot.is_some() {
             plan.unselected = 0;
@@ -219,7 +218,8 @@ impl<F> Restore<'_, F> {
             (target.pair.reversed(), target.fence())
         };
         let backup = Backup::new(SavedBy::Rewind, &self.config.link, args.backup.clone(), args.in_pod);
-        backup.check_room(&pair, &replaced, growth_by(report.chosen.planned().map(|item| &item.earlier))).await?;
+        let restored_growth = space::growth(report.chosen.planned().map(|item| item.earlier.size()));
+        backup.check_room(&pair, &replaced, restored_growth).await?;
         // A second restore of saved values must not swap the values back.
         let reason = if report.offer.moment.is_some() { Reason::Rewound } else { Reason::Replaced };
         let values = Vec::from_iter(replaced.into_iter().map(|kv| (kv, reason)));
@@ -230,10 +230,10 @@ impl<F> Restore<'_, F> {
 }
 
 /// The key's value now, if it is the wanted one. That of an unchanged object can have another status.
-fn live_value(item: &Item) -> Option<&KeyValue> {
-    match item.state {
-        State::Restored | State::Reverted => Some(&item.earlier),
-        State::Same => item.current.as_ref(),
+fn live_value(item: &Item) -> Option<Blob> {
+    match (item.state, &item.current) {
+        (State::Same, Some(current)) => Some(current.value.clone().into()),
+        (State::Restored | State::Reverted | State::Same, _) => Some(item.earlier.value.clone()),
         _ => None,
     }
 }

@@ -32,7 +32,7 @@ pub(super) async fn open(config: &Config, options: &RestoreArgs) -> Result<Sourc
     let pair = Box::new(Pair::new(config)?);
     let selection = Selection::from(&options.selection);
     let (destination, offer) = match &options.file {
-        Some(path) => open_file(config, pair, path, &selection).await?,
+        Some(path) => open_file(config, pair, path).await?,
         None => open_etcd(config, pair, &selection).await?,
     };
     let scope = match &destination {
@@ -62,13 +62,8 @@ pub(super) fn belong_on_primary<'a>(values: impl Iterator<Item = &'a SavedValue>
     Some(is_primary)
 }
 
-async fn open_file(
-    config: &Config,
-    pair: Box<Pair>,
-    path: &Path,
-    selection: &Selection,
-) -> Result<(Destination, Offer)> {
-    let mut offer = Offer::from_file(path, selection)?;
+async fn open_file(config: &Config, pair: Box<Pair>, path: &Path) -> Result<(Destination, Offer)> {
+    let mut offer = Offer::from_file(path)?;
     // The files of earlier releases have no reasons.
     let is_of_rewind = offer.file.as_ref().is_some_and(|head| head.what == SavedBy::Rewind);
     if is_of_rewind || offer.candidates.iter().any(|one| one.origin == Origin::LostWrite) {
@@ -89,7 +84,7 @@ async fn open_etcd(config: &Config, pair: Box<Pair>, selection: &Selection) -> R
             None => config.follow_roles && primary_has_values(&pair, &store).await,
         };
         if !is_for_primary {
-            return Ok((Destination::Standby(pair), offer_to_standby(store)?));
+            return Ok((Destination::Standby(pair), offer_to_standby(store)));
         }
     }
     let target = Box::new(Target::find(config).await?);
@@ -106,12 +101,12 @@ async fn primary_has_values(pair: &Pair, of_standby: &Store) -> bool {
     store.is_ok_and(|store| store.values.iter().any(comes_first))
 }
 
-fn offer_to_standby(mut store: Store) -> Result<Offer> {
+fn offer_to_standby(mut store: Store) -> Offer {
     let has_lost_writes = store.values.iter().any(is_lost_write);
     store.values.retain(|saved| !is_lost_write(saved));
-    let mut offer = Offer::from_stores(vec![store])?;
+    let mut offer = Offer::from_stores(vec![store]);
     offer.notes.extend(has_lost_writes.then(|| OMITS_LOST_WRITES.to_owned()));
-    Ok(offer)
+    offer
 }
 
 fn is_lost_write(saved: &SavedValue) -> bool {

@@ -39,7 +39,7 @@ fn object(relative: &str, size: u32, status: &str) -> KeyValue {
 fn candidate(relative: &str, origin: Origin, live: Option<u32>) -> Candidate {
     let KeyValue { key, value, .. } = object(relative, 1, "");
     let current = live.map(|size| object(relative, size, ""));
-    Candidate { key, earlier: Some(value), current, origin, ..Candidate::default() }
+    Candidate { key, earlier: Some(value.into()), current, origin, ..Candidate::default() }
 }
 
 /// The marker of an edit that a repair has reverted to size 2.
@@ -65,7 +65,7 @@ fn select(candidates: Vec<Candidate>, is_standby: bool, takes_other_values: bool
         paused: &Paused::default(),
         now_ms: UnixMs::ZERO,
     };
-    WriteBackPlan::new(options, candidates)
+    WriteBackPlan::of_candidates(options, candidates)
 }
 
 fn states(plan: &WriteBackPlan) -> Vec<State> {

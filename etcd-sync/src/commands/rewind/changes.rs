@@ -13,7 +13,8 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::cluster::changes::changes_since;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::{local_keys, waiting_keys};
-use etcd_sync_undo_log::{EarlierValue, REPLAY_BYTES_MAX, Unreachable, Version};
+use etcd_sync_pair::spool::Spool;
+use etcd_sync_undo_log::{Blob, EarlierValue, REPLAY_BYTES_MAX, Unreachable};
 use futures_util::TryStreamExt;
 use tracing::debug;
 
@@ -21,7 +22,7 @@ use crate::output::refuse;
 
 const KEYS_PAGE: i64 = 2_000;
 
-pub(super) type Values = BTreeMap<Bytes, EarlierValue>;
+pub(super) type Values = BTreeMap<Bytes, EarlierValue<Blob>>;
 
 #[derive(Clone, Copy)]
 pub(super) struct Changes<'a> {
@@ -68,6 +69,7 @@ impl Changes<'_> {
         let mut live = etcd.get_many(keys.iter().cloned(), revision);
         let mut waiting = etcd.get_many(keys.iter().map(|key| self.pair.keys.waiting_entry(key)), revision);
         let mut values = Values::new();
+        let mut spool = Spool::default();
         let mut bytes = 0;
         for key in &keys {
             let (live, waiting) =
@@ -77,7 +79,7 @@ impl Changes<'_> {
             if bytes > REPLAY_BYTES_MAX {
                 return refuse(Unreachable::TooLarge);
             }
-            let version = found.map(|kv| Version { value: kv.value, is_waiting: false });
+            let version = found.map(|kv| spool.keep(&kv.value));
             values.insert(key.clone(), EarlierValue { version, is_displaced: false, is_uncertain: false });
         }
         Ok(values)

@@ -12,6 +12,7 @@ use etcd_sync_core::scope::directory::keys_omit_group;
 use etcd_sync_core::scope::readable::check_readable;
 use etcd_sync_model::recovery::adjust::Adjustment;
 use etcd_sync_model::recovery::object;
+use etcd_sync_pair::spool::Spool;
 
 use super::flags::RestoreArgs;
 use super::snapshot::OpenSnapshot;
@@ -38,11 +39,12 @@ pub(super) struct Converter<'a> {
     options: &'a RestoreArgs,
     /// A live value of each KMS plugin, by the plugin's number.
     kms_samples: HashMap<usize, KeyValue>,
+    spool: Spool,
 }
 
 impl<'a> Converter<'a> {
     pub fn new(snapshot: &'a OpenSnapshot, etcd: &'a Etcd, live: &'a Encryption, options: &'a RestoreArgs) -> Self {
-        Converter { snapshot, etcd, live, options, kms_samples: HashMap::new() }
+        Converter { snapshot, etcd, live, options, kms_samples: HashMap::new(), spool: Spool::default() }
     }
 
     /// The decrypted object as it should return, with its adjustment. `None` if the value is no readable object.
@@ -76,7 +78,13 @@ impl<'a> Converter<'a> {
             facts.is_encrypted_again = is_encrypted(&kv.value) || is_encrypted(&converted);
             value = converted;
         }
-        Ok(Candidate { key: kv.key, earlier: Some(value), origin: Origin::Snapshot(facts), ..Candidate::default() })
+        let earlier = Some(self.spool.keep(&value));
+        Ok(Candidate {
+            key: Bytes::copy_from_slice(&kv.key),
+            earlier,
+            origin: Origin::Snapshot(facts),
+            ..Candidate::default()
+        })
     }
 
     fn is_other_cluster(&self) -> bool {

@@ -27,7 +27,8 @@ use crate::write_back::source::SnapshotFacts;
 /// The time limit for finding a minimal diff of one object. After it, a longer diff is accepted.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
 /// The live values are read in batches, so that no request is open while a pager blocks the output.
-const BATCH_KEYS: usize = 100;
+const BATCH_KEYS_MAX: usize = 1_000;
+const BATCH_BYTES_MAX: usize = 8 << 20;
 const KEYS_PAGE: i64 = 2_000;
 const CREATED_SHOWN: usize = 20;
 const UNREADABLE: &str = "the primary cannot be read";
@@ -60,8 +61,8 @@ pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
         ..DiffReport::default()
     };
     let keys = values.keys();
-    for batch in keys.chunks(BATCH_KEYS) {
-        let live = etcd.get_many(Vec::from_iter(batch.iter().copied().cloned()), 0).try_collect::<Vec<_>>();
+    for batch in batches(&values, &keys) {
+        let live = etcd.get_many(Vec::from_iter(batch.iter().cloned()), 0).try_collect::<Vec<_>>();
         for (key, live) in batch.iter().zip(live.await.context(UNREADABLE)?) {
             values.encryption.unwrap_keys(live.as_slice()).await;
             let earlier = values.get(key).await?;
@@ -77,6 +78,23 @@ pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
     }
     let outcome = CommandOutcome::success_if(report.deleted + report.changed == 0 && !values.is_incomplete);
     Ok(Ending::new(report, Ok(outcome)))
+}
+
+/// Groups the keys by the sizes of their earlier values.
+fn batches(values: &EarlierValues, keys: &[&Bytes]) -> Vec<Vec<Bytes>> {
+    let mut batches: Vec<Vec<Bytes>> = Vec::new();
+    let mut bytes = 0;
+    for &key in keys {
+        bytes += values.size(key);
+        match batches.last_mut() {
+            Some(last) if last.len() < BATCH_KEYS_MAX && bytes <= BATCH_BYTES_MAX => last.push(key.clone()),
+            _ => {
+                batches.push(vec![key.clone()]);
+                bytes = values.size(key);
+            }
+        }
+    }
+    batches
 }
 
 /// A snapshot's pods and events would bury the other differences, so they are compared only on request.

@@ -10,8 +10,8 @@ use common_text::count;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::recovery::object::key_value;
 use etcd_sync_snapshot::file::Index;
+use etcd_sync_undo_log::Blob;
 
 use super::flags::{SourceArgs, ViewArgs, ViewOutput};
 use super::from_log;
@@ -21,7 +21,8 @@ use crate::output::text::labelled;
 use crate::output::{refuse, remark};
 use crate::write_back::Selection;
 use crate::write_back::destination::Target;
-use crate::write_back::source::{Offer, SnapshotFacts, resolve_kinds};
+use crate::write_back::read::{ObjectReader, load_object};
+use crate::write_back::source::{Offer, SnapshotFacts};
 
 /// The limit on the stored size of the values in a JSON document, which is built in memory.
 const JSON_BYTES_MAX: usize = 128 << 20;
@@ -47,7 +48,7 @@ pub(super) struct EarlierValues {
 enum Values {
     /// A snapshot can be larger than the memory, so its values are read one by one.
     Snapshot(Box<OpenSnapshot>, Index),
-    Loaded(BTreeMap<Bytes, Bytes>),
+    Offered(BTreeMap<Bytes, Blob>),
 }
 
 impl EarlierValues {
@@ -55,10 +56,7 @@ impl EarlierValues {
     pub(super) async fn read(config: &Config, target: Option<&Target>, options: &ViewArgs) -> Result<EarlierValues> {
         let values = Box::pin(EarlierValues::read_source(config, target, &options.source)).await?;
         values.notes.iter().for_each(|note| remark(&labelled("NOTE: ", note)));
-        let bytes: usize = match &values.values {
-            Values::Snapshot(_, index) => index.values().map(|location| location.bytes).sum(),
-            Values::Loaded(loaded) => loaded.values().map(Bytes::len).sum(),
-        };
+        let bytes: usize = values.keys().into_iter().map(|key| values.size(key)).sum();
         if values.keys().is_empty() {
             return refuse(EarlierValueRefusal::NoMatch);
         }
@@ -72,7 +70,15 @@ impl EarlierValues {
     pub(super) fn keys(&self) -> Vec<&Bytes> {
         match &self.values {
             Values::Snapshot(_, index) => index.keys().collect(),
-            Values::Loaded(loaded) => loaded.keys().collect(),
+            Values::Offered(offered) => offered.keys().collect(),
+        }
+    }
+
+    /// The stored size of the value of one of the [`Self::keys`].
+    pub(super) fn size(&self, key: &Bytes) -> usize {
+        match &self.values {
+            Values::Snapshot(_, index) => index[key].bytes,
+            Values::Offered(offered) => offered[key].size(),
         }
     }
 
@@ -84,11 +90,7 @@ impl EarlierValues {
                 let kv = snapshot.read(index[key]).await?;
                 Ok(snapshot.decrypt(&kv).unwrap_or(kv))
             }
-            Values::Loaded(loaded) => {
-                let kv = key_value(key, &loaded[key]);
-                self.encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
-                Ok(kv)
-            }
+            Values::Offered(offered) => Ok(load_object(&self.encryption, key, &offered[key]).await?),
         }
     }
 
@@ -120,12 +122,12 @@ impl EarlierValues {
             });
         }
         let scope = Arc::clone(&config.scope);
-        let Offer { mut candidates, mut notes, is_incomplete, paused, .. } = read_offer(config, target, source).await?;
+        let offer = read_offer(config, target, source).await?;
         if let Some(target) = target {
-            let earlier = candidates.iter().filter_map(|one| Some(key_value(&one.key, one.earlier.as_ref()?)));
-            let resolved = resolve_kinds(&mut selection, &target.pair.primary, &scope, &encryption, earlier).await;
-            resolved.context("the primary cannot be read")?;
+            let reader = ObjectReader { etcd: &target.pair.primary, scope: &scope, encryption: &encryption };
+            reader.resolve_kinds(&mut selection, offer.values()).await.context("the primary cannot be read")?;
         }
+        let Offer { mut candidates, mut notes, is_incomplete, paused, .. } = offer;
         candidates.retain(|one| selection.matches(&scope, &one.key));
         let unknown = candidates.iter().filter(|one| one.earlier.is_none()).count() as u64;
         notes.extend((unknown > 0).then(|| format!("The earlier value is not known for {}.", count(unknown, "key"))));
@@ -136,7 +138,7 @@ impl EarlierValues {
                 .map(|kind| format!("Changes of {kind} are missing, because that kind is paused.")),
         );
         let is_incomplete = is_incomplete || unknown > 0 || paused.lacks_objects();
-        let values = Values::Loaded(candidates.into_iter().filter_map(|one| Some((one.key, one.earlier?))).collect());
+        let values = Values::Offered(candidates.into_iter().filter_map(|one| Some((one.key, one.earlier?))).collect());
         Ok(EarlierValues { scope, selection, encryption, notes, is_incomplete, values })
     }
 }
@@ -150,8 +152,9 @@ pub(super) async fn read_offer(config: &Config, target: Option<&Target>, source:
     let selection = Selection::from(&source.selection);
     let live = || target.context("this source needs the clusters");
     let mut offer = match (source.file(), &source.from) {
-        (Some(path), _) => Offer::from_file(path, &selection)
-            .context("--from needs saved values, or a regular file with an etcd snapshot")?,
+        (Some(path), _) => {
+            Offer::from_file(path).context("--from needs saved values, or a regular file with an etcd snapshot")?
+        }
         (None, Some(_)) => Offer::from_etcd(live()?).await?,
         (None, None) => from_log::read(config, live()?, source).await?,
     };

@@ -1,5 +1,8 @@
 //! The undo log as a source of `rewind restore`.
 
+use std::collections::BTreeMap;
+use std::io;
+
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use etcd_sync_config::Config;
@@ -11,8 +14,9 @@ use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::recovery::brake::{UnrelatedDeletions, before_deletions_since, uninstalled_releases};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::record::ledgers::verify_witness;
+use etcd_sync_pair::spool::Spool;
 use etcd_sync_session::BRAKE_WINDOW_MS;
-use etcd_sync_undo_log::{EarlierValue, Ending, Moment, Replayed, Target as Asked, Unreachable};
+use etcd_sync_undo_log::{Blob, EarlierValue, Ending, Moment, Target as Asked, Unreachable, Version};
 
 use super::changes::{Changes, Values};
 use super::flags::SourceArgs;
@@ -26,6 +30,11 @@ use crate::write_back::{Selection, undo_log};
 
 const LACKS_LATER_CHANGES: &str =
     "The standby has not applied the primary's later changes, so it lacks later edits and new objects.";
+
+type Replayed = etcd_sync_undo_log::Replayed<Blob>;
+
+/// The values just before the deletions, where [`Candidate::needs_last`].
+type LastValues = BTreeMap<Bytes, EarlierValue<Option<Bytes>>>;
 
 #[derive(Debug, thiserror::Error)]
 enum UndoLogRefusal {
@@ -118,8 +127,11 @@ impl Reader<'_> {
         if !self.unapplied.is_empty() && earlier.values.keys().all(|key| self.unapplied.contains_key(key)) {
             offer.notes.push(LACKS_LATER_CHANGES.to_owned());
         }
-        let last = stored.history.replay_deletions(moment.revision).or_else(refuse)?.values;
-        offer.candidates = candidates(earlier.values, (&later, &otherwise), &last);
+        let copy_if_needed = |key: &[u8], version: &Version| {
+            Candidate::needs_last(self.changes.scope, key).then(|| Bytes::copy_from_slice(&version.value))
+        };
+        let last = stored.history.replay_deletions(moment.revision, copy_if_needed).or_else(refuse)?.values;
+        offer.candidates = candidates(earlier.values, (&later, &otherwise), &last)?;
         Ok(offer)
     }
 
@@ -142,8 +154,8 @@ impl Reader<'_> {
             }
             let revision = before_deletions_since(history, since_ms)?.unwrap_or(history.last().log.latest);
             moment = history.resolve(Asked::Revision(revision))?;
-            values = history.replay_deletions(revision).or_else(refuse)?.values;
-            values.extend(uninstalled_releases(history, self.changes.scope, keyring, since_ms)?);
+            values = history.replay_deletions(revision, spooling()).or_else(refuse)?.values;
+            values.extend(uninstalled_releases(history, self.changes.scope, keyring, since_ms, spooling())?);
             let gap = history.gaps().find(|gap| gap.after.revision >= revision);
             offer.notes.extend(gap.map(|gap| format!("{gap}.")));
             offer.is_incomplete = gap.is_some();
@@ -160,7 +172,7 @@ impl Reader<'_> {
             offer.notes.push(LACKS_LATER_CHANGES.to_owned());
         }
         offer.candidates =
-            candidates(followed_by(values, &self.unapplied), (&Values::new(), &AtUntil::AsNow), &Values::new());
+            candidates(followed_by(values, &self.unapplied), (&Values::new(), &AtUntil::AsNow), &LastValues::new())?;
         Ok(Offer { description: format!("of the objects deleted after {moment}"), moment: Some(moment), ..offer })
     }
 
@@ -175,7 +187,7 @@ impl Reader<'_> {
             }
             (Err(error), _) => return self.logs.refuse(stored, asked, error),
         };
-        let Replayed { values, mut gap } = stored.history.replay(moment.revision).or_else(refuse)?;
+        let Replayed { values, mut gap } = stored.history.replay(moment.revision, spooling()).or_else(refuse)?;
         let mut newest = Values::new();
         match gap {
             None => newest = self.unapplied.clone(),
@@ -232,6 +244,12 @@ impl Reader<'_> {
     }
 }
 
+/// Keeps the values of a replay in a new spool.
+fn spooling() -> impl FnMut(&[u8], &Version) -> Blob {
+    let mut spool = Spool::default();
+    move |_, version| spool.keep(&version.value)
+}
+
 /// The target's revision of the promotion that has ended a history.
 fn promoted_at(stored: &StoredHistory) -> Option<PrimaryRevision> {
     let is_target = stored.is_last && stored.record.role() == Role::Primary;
@@ -247,27 +265,27 @@ fn followed_by(mut values: Values, newer: &Values) -> Values {
     values
 }
 
-/// `later` has the values at `--until`, and `otherwise` applies to all other keys. `last` has the values just before the
-/// deletions.
-fn candidates(earlier: Values, (later, otherwise): (&Values, &AtUntil), last: &Values) -> Vec<Candidate> {
-    let value = |found: &EarlierValue| -> Option<Bytes> { found.version.as_ref().map(|version| version.value.clone()) };
-    let candidate = |(key, found): (Bytes, EarlierValue)| {
-        let earlier = value(&found);
-        let at_until = match later.get(&key).map(value) {
-            None => otherwise.clone(),
-            Some(then) if then == earlier => return None,
-            Some(then) => then.map_or(AtUntil::AbsentOrUnknown, AtUntil::Value),
+/// `later` has the values at `--until`, and `otherwise` applies to all other keys.
+fn candidates(
+    earlier: Values,
+    (later, otherwise): (&Values, &AtUntil),
+    last: &LastValues,
+) -> io::Result<Vec<Candidate>> {
+    let mut candidates = Vec::new();
+    for (key, EarlierValue { version: earlier, is_uncertain, .. }) in earlier {
+        let at_until = match (later.get(&key).map(|then| &then.version), &earlier) {
+            (_, None) if !is_uncertain => continue,
+            (None, _) => otherwise.clone(),
+            (Some(None), None) => continue,
+            (Some(None), Some(_)) => AtUntil::AbsentOrUnknown,
+            (Some(Some(then)), Some(earlier)) if then.equals(earlier)? => continue,
+            (Some(Some(then)), _) => AtUntil::Value(then.clone()),
         };
-        let last = last.get(&key).and_then(value).filter(|last| Some(last) != earlier.as_ref());
-        let is_uncertain = found.is_uncertain;
-        (earlier.is_some() || is_uncertain).then(|| Candidate {
-            key,
-            earlier,
-            last,
-            at_until,
-            is_uncertain,
-            ..Candidate::default()
-        })
-    };
-    earlier.into_iter().filter_map(candidate).collect()
+        let mut last = last.get(&key).and_then(|found| found.version.clone().flatten());
+        if last.is_some() && last == earlier.as_ref().map(Blob::load).transpose()? {
+            last = None;
+        }
+        candidates.push(Candidate { key, earlier, last, at_until, is_uncertain, ..Candidate::default() });
+    }
+    Ok(candidates)
 }

@@ -1,11 +1,12 @@
 //! `etcd-sync rewind list`.
 
 use anyhow::{Context, Result};
+use bytes::Bytes;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Condition;
+use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::object::{is_crd, key_value};
@@ -13,7 +14,8 @@ use etcd_sync_model::recovery::relations::is_release_record;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::waiting::waiting_definitions;
-use etcd_sync_undo_log::{EntryKind, Reach};
+use etcd_sync_pair::spool::Spool;
+use etcd_sync_undo_log::{Blob, EntryKind, Reach};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -23,8 +25,11 @@ use super::plan::bursts::Source;
 use super::plan::list::Listing;
 use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandReport, refuse, to_json};
-use crate::write_back::source::resolve_kinds;
+use crate::write_back::read::ObjectReader;
 use crate::write_back::{Selection, undo_log};
+
+/// The number of values whose data keys are unwrapped together.
+const UNWRAP_BATCH: usize = 32;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -50,15 +55,19 @@ pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListRepor
     let logs = Logs::read(config, &pair.standby, Some(&pair.primary), options.history).await?;
     let newest = logs.newest()?;
     let since = options.since.as_ref().map(|since| undo_log::target(since, logs.earliest())).transpose()?;
-    let mut values = values_to_decode(&logs, scope)?;
     let mut selection = Selection::from(&options.selection);
-    if !selection.kinds.is_empty() {
-        values.extend(
-            waiting_definitions(&pair.standby, &pair.keys, scope).await.context("the standby's CRDs cannot be read")?,
-        );
+    let mut values = values_to_decode(&logs, scope, &encryption.keyring, &selection)?;
+    for batch in values.chunks(UNWRAP_BATCH) {
+        let loaded = batch.iter().map(|(key, value)| value.load().map(|value| key_value(key, &value)));
+        encryption.unwrap_keys(&loaded.collect::<Result<Vec<_>, _>>()?).await;
     }
-    encryption.unwrap_keys(&values).await;
-    let resolved = resolve_kinds(&mut selection, &pair.standby, scope, &encryption, values).await;
+    if selection.may_name_custom_kind() {
+        let waiting = waiting_definitions(&pair.standby, &pair.keys, scope).await;
+        let waiting = waiting.context("the standby's CRDs cannot be read")?;
+        values.extend(waiting.into_iter().map(|kv| (kv.key, Blob::from(kv.value))));
+    }
+    let reader = ObjectReader { etcd: &pair.standby, scope, encryption: &encryption };
+    let resolved = reader.resolve_kinds(&mut selection, values.iter().map(|(key, value)| (key, value))).await;
     resolved.context("the standby's CRDs cannot be read")?;
     let mut listing = Listing::default();
     for stored in &logs.histories {
@@ -81,18 +90,25 @@ pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListRepor
     Ok(ListReport { title, listing, rewind, latest_revision, paused, paused_kinds, notes })
 }
 
-/// The deleted CRDs and Helm's records, whose contents the listing needs.
-fn values_to_decode(logs: &Logs, scope: &Scope) -> Result<Vec<KeyValue>> {
+/// The deleted CRDs that may define a selected kind, and the CRDs and Helm records whose data keys the listing needs.
+fn values_to_decode(
+    logs: &Logs,
+    scope: &Scope,
+    keyring: &Keyring,
+    selection: &Selection,
+) -> Result<Vec<(Bytes, Blob)>> {
+    let needs_crds = selection.may_name_custom_kind();
+    let mut spool = Spool::default();
     let mut values = Vec::new();
     for stored in &logs.histories {
         let read = stored.history.for_each_commit(|commit| {
-            let needed = commit.changes().filter(|entry| {
-                is_release_record(scope, &entry.key)
-                    || (entry.kind() == EntryKind::Deleted && is_crd(scope, &entry.key))
-            });
-            for (key, previous) in needed.filter_map(|entry| Some((&entry.key, entry.previous.as_ref()?))) {
-                // Slices would keep their whole segments in memory.
-                values.push(key_value(&key.to_vec().into(), &previous.value.to_vec().into()));
+            for entry in commit.changes() {
+                let Some(previous) = &entry.previous else { continue };
+                let is_deleted_crd = entry.kind() == EntryKind::Deleted && is_crd(scope, &entry.key);
+                let is_decoded = is_deleted_crd || is_release_record(scope, &entry.key);
+                if (is_deleted_crd && needs_crds) || (is_decoded && keyring.kms_request(&previous.value).is_some()) {
+                    values.push((Bytes::copy_from_slice(&entry.key), spool.keep(&previous.value)));
+                }
             }
         });
         read.or_else(refuse)?;

@@ -1,6 +1,7 @@
 //! Checks the planned objects against the primary's other objects. A direct write to etcd bypasses the API server, which
 //! would otherwise validate them.
 
+use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
@@ -11,14 +12,13 @@ use etcd_sync_core::object::definition::version_name;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_core::scope::readable::check_readable;
-use etcd_sync_model::compare::conflicts::{Allocation, allocations};
-use etcd_sync_model::recovery::activation::{is_bound_elsewhere, required_claim};
+use etcd_sync_model::compare::conflicts::Allocation;
+use etcd_sync_model::recovery::activation::is_bound_elsewhere;
 use etcd_sync_model::recovery::object::{self, SERVICES, resource};
 use etcd_sync_model::recovery::relations::{self, Group};
 
+use super::summary::{Outline, Sample};
 use super::{Item, Section, State, WriteBackPlan};
-use crate::write_back::hazard;
 
 /// The parts of the primary that a plan depends on.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub struct PrimaryFacts {
     /// The values of [`WriteBackPlan::needed_keys`] that exist.
     pub objects: HashMap<Bytes, KeyValue>,
     /// Values from each of [`WriteBackPlan::needed_ranges`]: all Services, and a sample of other resources.
-    pub samples: Vec<KeyValue>,
+    pub samples: Vec<Sample>,
     /// The keys that were in `objects` at an earlier reading. Those that are absent now were deleted since.
     pub seen_before: HashSet<Bytes>,
     /// The keys of the volumes whose claims are in one of [`WriteBackPlan::claims_of_terminating_namespaces`]. Their values are
@@ -65,13 +65,20 @@ pub enum WriteBackRefusal {
 }
 
 impl WriteBackPlan {
+    /// The API groups of the planned objects' owners that a CRD can define.
+    pub fn owner_groups(&self) -> HashSet<String> {
+        let owners = self.planned().filter_map(Item::header).flat_map(|header| &header.owners);
+        let groups = owners.filter_map(|owner| Some(owner.api_version.split_once('/')?.0));
+        groups.filter(|group| group.contains('.')).map(str::to_owned).collect()
+    }
+
     /// The keys of the namespaces, CRDs, owners, volumes and claims that the planned objects refer to.
     pub fn needed_keys(&self, scope: &Scope, keyring: &Keyring, kinds: &Kinds) -> BTreeSet<Bytes> {
         let mut keys: BTreeSet<Bytes> = self.volumes_of_terminating_claims(scope, keyring).collect();
-        for Item { earlier, header, .. } in self.planned() {
+        for Item { earlier, .. } in self.planned() {
             keys.extend(object::containers(scope, &earlier.key));
-            keys.extend(required_claim(scope, keyring, earlier).ok().flatten().map(|(key, _)| key));
-            let Some(header) = header else { continue };
+            keys.extend(earlier.claim.clone().map(|(key, _)| key));
+            let Some(header) = &earlier.outline.header else { continue };
             keys.extend(content::owners(header).iter().flat_map(|owner| kinds.keys_of(scope, owner, &earlier.key)));
             keys.extend(system_namespace(scope, &earlier.key));
             keys.extend(api_service(scope, &earlier.key, header));
@@ -127,13 +134,12 @@ impl WriteBackPlan {
                 WriteBackRefusal::TerminatingWithDisks { key }
             });
         }
-        let mut objects = self.planned().filter(|item| scope.split(&item.earlier.key).is_some());
-        let undecryptable = objects.find_map(|Item { earlier, .. }| {
-            let why = check_readable(scope, keyring, earlier).err()?.to_string();
+        let undecryptable = self.planned().find_map(|Item { earlier, .. }| {
+            let why = earlier.unreadable.clone()?;
             Some(WriteBackRefusal::Undecryptable { key: printable(&earlier.key), why })
         });
         undecryptable.or_else(|| {
-            let unproved = self.with_unproved_encryption(scope, keyring, &primary.samples);
+            let unproved = self.with_unproved_encryption(scope, &primary.samples);
             unproved
                 .first()
                 .filter(|_| !allow_unproved)
@@ -151,7 +157,7 @@ impl WriteBackPlan {
 
     /// Skips the items whose keys have changed after the plan. Their dependents and volumes refer to the earlier UIDs, so
     /// those are skipped too, as are the objects that were checked against a changed CRD.
-    pub fn skip_changed(&mut self, changed: &[usize], scope: &Scope, keyring: &Keyring) {
+    pub fn skip_changed(&mut self, changed: &[usize], scope: &Scope) {
         let mut skipped: Vec<(usize, State)> = changed.iter().map(|&index| (index, State::ChangedAfterPlan)).collect();
         let mut gone = HashSet::new();
         let keys = changed.iter().map(|&index| self.items[index].earlier.key.clone());
@@ -159,15 +165,15 @@ impl WriteBackPlan {
         while !skipped.is_empty() {
             for (index, state) in skipped {
                 let item = &mut self.items[index];
-                gone.extend(item.header.as_ref().filter(|_| item.current.is_none()).map(|header| header.uid.clone()));
+                gone.extend(item.header().filter(|_| item.current.is_none()).map(|header| header.uid.clone()));
                 item.state = state;
             }
-            let consequence = |item: &Item| match required_claim(scope, keyring, &item.earlier) {
-                Ok(Some((_, claim))) if gone.contains(&claim.uid) => Some(State::ClaimGone),
+            let consequence = |item: &Item| match &item.earlier.claim {
+                Some((_, uid)) if gone.contains(uid) => Some(State::ClaimGone),
                 _ if object::containers(scope, &item.earlier.key).any(|key| changed_crds.contains(&key)) => {
                     Some(State::ChangedAfterPlan)
                 }
-                _ => (item.has_owners() && object::owner_uids(item.header.as_ref()).all(|uid| gone.contains(&uid)))
+                _ => (item.has_owners() && object::owner_uids(item.header()).all(|uid| gone.contains(&uid)))
                     .then_some(State::OwnerGone),
             };
             let planned = self.items.iter().enumerate().filter(|(_, item)| item.is_planned());
@@ -177,12 +183,12 @@ impl WriteBackPlan {
 
     /// Skips the objects that would be deleted again, collide with another one, or destroy a volume.
     pub fn check(&mut self, scope: &Scope, keyring: &Keyring, primary: &PrimaryFacts) {
-        self.check_addresses(scope, keyring, primary);
+        self.check_addresses(primary);
         // Repeat, because a skipped object can be the owner of others.
         while self.check_references(scope, keyring, primary) {}
         self.check_volumes(scope, keyring, primary);
         let readable = primary.objects.values().filter(|kv| content::header(keyring, kv).is_some());
-        self.check_versions(scope, keyring, &primary.samples, readable.map(|kv| &kv.key));
+        self.check_versions(scope, &primary.samples, readable.map(|kv| &kv.key));
     }
 
     /// Returns whether it has skipped an object.
@@ -206,7 +212,7 @@ impl WriteBackPlan {
         self.endangered_volumes = names.map(|volume| printable(volume.name.as_bytes())).collect();
         let returning: HashSet<Group> = self.planned().flat_map(|item| item.memberships.clone()).collect();
         for item in self.items.iter_mut().filter(|item| item.state == State::ToRestore) {
-            let volume = item.header.as_ref().and_then(|header| volume_of(scope, &item.earlier.key, header));
+            let volume = item.header().and_then(|header| volume_of(scope, &item.earlier.key, header));
             let is_usable = |volume: &KeyValue| {
                 !is_bound_elsewhere(scope, keyring, volume, &item.earlier.key)
                     && content::header(keyring, volume).is_some_and(|header| !header.deleting)
@@ -225,23 +231,20 @@ impl WriteBackPlan {
     }
 
     /// Skips the Services whose cluster IP or node port belongs to another Service now.
-    fn check_addresses(&mut self, scope: &Scope, keyring: &Keyring, primary: &PrimaryFacts) {
-        let used = |kv: &KeyValue| -> Vec<Allocation> {
-            let plain =
-                (object::directory(scope, &kv.key) == SERVICES).then(|| keyring.decrypt(&kv.key, &kv.value).ok());
-            plain.flatten().and_then(|plain| allocations(&plain)).unwrap_or_default()
-        };
-        let mut users: HashMap<Allocation, Bytes> =
-            primary.samples.iter().flat_map(|kv| used(kv).into_iter().map(|one| (one, kv.key.clone()))).collect();
+    fn check_addresses(&mut self, primary: &PrimaryFacts) {
+        let mut users: HashMap<Allocation, Bytes> = HashMap::new();
+        for sample in &primary.samples {
+            users.extend(sample.allocations.iter().map(|one| (*one, sample.key.clone())));
+        }
         for item in self.items.iter_mut().filter(|item| item.is_planned()) {
-            let wanted = used(&item.earlier);
+            let wanted = &item.earlier.sample.allocations;
             match wanted.iter().filter_map(|one| users.get(one)).find(|user| **user != item.earlier.key) {
                 Some(user) => {
                     item.state = State::AddressInUse;
                     item.because_of = Some(user.clone());
                 }
                 // Saved values are from different times, so they can collide with each other.
-                None => users.extend(wanted.into_iter().map(|one| (one, item.earlier.key.clone()))),
+                None => users.extend(wanted.iter().map(|one| (*one, item.earlier.key.clone()))),
             }
         }
     }
@@ -250,8 +253,7 @@ impl WriteBackPlan {
 /// The primary as it will be after the planned writes.
 struct Outlook<'a> {
     scope: &'a Scope,
-    keyring: &'a Keyring,
-    objects: HashMap<&'a Bytes, &'a KeyValue>,
+    objects: HashMap<&'a Bytes, Cow<'a, Outline>>,
     /// The UIDs of the objects that are not being deleted.
     uids: HashSet<String>,
     /// The UIDs of the objects that get their earlier values.
@@ -261,16 +263,16 @@ struct Outlook<'a> {
 }
 
 impl<'a> Outlook<'a> {
-    fn new(plan: &'a WriteBackPlan, scope: &'a Scope, keyring: &'a Keyring, primary: &'a PrimaryFacts) -> Outlook<'a> {
+    fn new(plan: &'a WriteBackPlan, scope: &'a Scope, keyring: &Keyring, primary: &'a PrimaryFacts) -> Outlook<'a> {
         let present = primary.objects.values().filter_map(|kv| content::header(keyring, kv));
-        let planned = plan.planned().filter_map(|item| Some(item.header.as_ref()?.uid.clone()));
-        let objects = primary.objects.values().chain(plan.planned().map(|item| &item.earlier));
+        let planned = plan.planned().filter_map(|item| Some(item.header()?.uid.clone()));
+        let staying = primary.objects.values().map(|kv| (&kv.key, Cow::Owned(Outline::of(scope, keyring, kv))));
+        let written = plan.planned().map(|item| (&item.earlier.key, Cow::Borrowed(&item.earlier.outline)));
         let returning = plan.items.iter().filter(|item| item.state <= State::Reverted);
         Outlook {
-            returning: returning.filter_map(|item| Some(item.header.as_ref()?.uid.as_str())).collect(),
+            returning: returning.filter_map(|item| Some(item.header()?.uid.as_str())).collect(),
             scope,
-            keyring,
-            objects: objects.map(|kv| (&kv.key, kv)).collect(),
+            objects: staying.chain(written).collect(),
             uids: present.filter(|header| !header.deleting).map(|header| header.uid).chain(planned).collect(),
             former: plan.items.iter().map(|item| &item.earlier.key).chain(&primary.seen_before).collect(),
         }
@@ -278,12 +280,12 @@ impl<'a> Outlook<'a> {
 
     /// The reason why an object cannot exist there, with the key of the object that it needs.
     fn obstacle(&self, item: &Item) -> Option<(State, Option<Bytes>)> {
-        let Outlook { scope, keyring, uids, .. } = self;
+        let Outlook { scope, uids, .. } = self;
         let key = &item.earlier.key;
         for container in object::containers(scope, key) {
-            let state = match self.objects.get(&container).zip(item.header.as_ref()) {
+            let state = match self.objects.get(&container).zip(item.header()) {
                 Some((crd, header)) if object::is_crd(scope, &container) => {
-                    hazard::of_custom_object(keyring, crd, header).map(State::Unsafe)
+                    crd.definition.as_ref().and_then(|definition| definition.check(header)).map(State::Unsafe)
                 }
                 _ => self.is_gone(&container, item).then_some(State::ContainerGone),
             };
@@ -291,16 +293,16 @@ impl<'a> Outlook<'a> {
                 return Some((state, Some(container)));
             }
         }
-        if item.has_owners() && !object::owner_uids(item.header.as_ref()).any(|uid| uids.contains(&uid)) {
+        if item.has_owners() && !object::owner_uids(item.header()).any(|uid| uids.contains(&uid)) {
             return Some((State::OwnerGone, None));
         }
         if self.is_pruned(item) {
             return Some((State::Pruned, None));
         }
-        let (claim_key, claim) = required_claim(scope, keyring, &item.earlier).ok().flatten()?;
+        let (claim_key, claim_uid) = item.earlier.claim.clone()?;
         // The volume controller also destroys a provisioned volume whose claim has got another one.
-        let bound_to = self.header(&claim_key).and_then(|header| volume_of(scope, &claim_key, &header));
-        let is_released = !uids.contains(&claim.uid) || bound_to.is_some_and(|volume| volume != key);
+        let bound_to = self.header(&claim_key).and_then(|header| volume_of(scope, &claim_key, header));
+        let is_released = !uids.contains(&claim_uid) || bound_to.is_some_and(|volume| volume != key);
         is_released.then_some((State::ClaimGone, Some(claim_key)))
     }
 
@@ -311,7 +313,7 @@ impl<'a> Outlook<'a> {
             && item.state == State::ToRestore
             && matches!(directory, b"replicasets" | b"controllerrevisions" | b"jobs")
             && item.has_owners()
-            && !object::owner_uids(item.header.as_ref()).any(|uid| self.returning.contains(uid.as_str()))
+            && !object::owner_uids(item.header()).any(|uid| self.returning.contains(uid.as_str()))
     }
 
     /// Whether an item needs a Namespace or CRD that is absent.
@@ -323,14 +325,14 @@ impl<'a> Outlook<'a> {
                 return has_api_server || !scope.in_scope(container);
             }
             // Built-in and aggregated APIs have no CRD.
-            let service = item.header.as_ref().and_then(|header| api_service(scope, &item.earlier.key, header));
+            let service = item.header().and_then(|header| api_service(scope, &item.earlier.key, header));
             has_api_server && service.is_some_and(|key| self.header(&key).is_none_or(|found| found.bound_to.is_empty()))
         };
         !self.objects.contains_key(container) && (self.former.contains(container) || is_needed())
     }
 
-    fn header(&self, key: &Bytes) -> Option<Header> {
-        content::header(self.keyring, self.objects.get(key)?)
+    fn header(&self, key: &Bytes) -> Option<&Header> {
+        self.objects.get(key)?.header.as_ref()
     }
 }
 

@@ -1,5 +1,8 @@
 //! Decides about one key from its own values.
 
+use std::io;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::KeyValue;
@@ -15,7 +18,9 @@ use etcd_sync_core::scope::{Decision, Reason, Scope};
 use etcd_sync_model::recovery::adjust::Adjustment;
 use etcd_sync_model::recovery::relations::{self, Group};
 use etcd_sync_model::recovery::{object, real};
+use etcd_sync_undo_log::Blob;
 
+use super::summary::Earlier;
 use super::{Section, State};
 use crate::write_back::Selection;
 use crate::write_back::decodable::is_undecodable;
@@ -32,10 +37,10 @@ const SUBSCRIPTION_LABEL: &str = "apps.clusternet.io/subs.name";
 pub struct Candidate {
     pub key: Bytes,
     /// `None` if the value is not known.
-    pub earlier: Option<Bytes>,
+    pub earlier: Option<Blob>,
     /// The destination's value now.
     pub current: Option<KeyValue>,
-    /// The value just before the key's deletion, if the source knows it.
+    /// The value just before the key's deletion, if the source knows it. See [`Candidate::needs_last`].
     pub last: Option<Bytes>,
     pub at_until: AtUntil,
     /// See [`etcd_sync_undo_log::EarlierValue::is_uncertain`].
@@ -72,7 +77,7 @@ pub struct SnapshotValue {
 }
 
 /// The state of a key at the moment of `--until`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub enum AtUntil {
     /// The key has not changed since.
     #[default]
@@ -80,7 +85,7 @@ pub enum AtUntil {
     /// The key has not changed, unless the primary has written it after this revision.
     UnknownAfter(PrimaryRevision),
     AbsentOrUnknown,
-    Value(Bytes),
+    Value(Blob),
 }
 
 /// The operator's choices, and the link's settings.
@@ -101,15 +106,15 @@ pub struct Options<'a> {
 
 #[derive(Clone, Debug)]
 pub struct Item {
-    /// The earlier value.
-    pub earlier: KeyValue,
+    pub earlier: Arc<Earlier>,
+    pub(super) is_present: bool,
+    /// The destination's value, only if a later step needs it. A planned item always has it, unless the key is absent.
     pub current: Option<KeyValue>,
     pub state: State,
     /// The confirmations that the key needs.
     pub sections: Vec<Section>,
     /// The key of the object that explains the state.
     pub because_of: Option<Bytes>,
-    pub(super) header: Option<Header>,
     pub(super) memberships: Vec<Group>,
     pub(super) is_uncertain: bool,
     /// The object is a claim whose volume the primary no longer has.
@@ -125,9 +130,22 @@ pub struct Item {
     pub is_undecryptable: bool,
 }
 
+impl Candidate {
+    /// Whether a plan reads [`Candidate::last`] of this key.
+    pub fn needs_last(scope: &Scope, key: &[u8]) -> bool {
+        matches!(object::directory(scope, key), object::VOLUMES | b"cronjobs")
+    }
+}
+
 impl Item {
     /// Returns `None` if there is nothing to restore.
-    pub(super) fn new(mut options: Options<'_>, mut candidate: Candidate) -> Option<Item> {
+    pub fn new(options: Options<'_>, candidate: Candidate) -> io::Result<Option<Item>> {
+        let earlier = object::key_value(&candidate.key, &candidate.earlier.clone().unwrap_or_default().load()?);
+        let at_until = if let AtUntil::Value(value) = &candidate.at_until { value.load()? } else { Bytes::new() };
+        Ok(Item::decide(options, candidate, earlier, &at_until))
+    }
+
+    fn decide(mut options: Options<'_>, mut candidate: Candidate, earlier: KeyValue, at_until: &Bytes) -> Option<Item> {
         let Options { scope, keyring, is_standby, .. } = options;
         let is_unchanged =
             |marker: &Marker| candidate.current.as_ref().is_some_and(|kv| marker.matches(scope.profiles(), &kv.value));
@@ -138,16 +156,16 @@ impl Item {
             options.revert_edits = true;
         }
         let key = &candidate.key;
-        let earlier = object::key_value(key, &candidate.earlier.clone().unwrap_or_default());
         let snapshot = if let Origin::Snapshot(value) = candidate.origin { Some(value) } else { None };
         if candidate.origin == Origin::Primary && content::is_filtered(scope, &Kinds::for_copies(), keyring, &earlier) {
             return None;
         }
-        let header = object::header(scope, keyring, key, &earlier.value);
+        let summary = Arc::new(Earlier::new(scope, keyring, &earlier, candidate.earlier.clone().unwrap_or_default()));
+        let header = &summary.outline.header;
         let current = candidate.current.as_ref();
         let now = current.and_then(|kv| object::header(scope, keyring, key, &kv.value));
         let last = current.cloned().or(candidate.last.as_ref().map(|value| object::key_value(key, value)));
-        let values = Values { options, candidate: &candidate, earlier: &earlier, header: &header, now: &now };
+        let values = Values { options, candidate: &candidate, earlier: &earlier, at_until, header, now: &now };
         let mut memberships = relations::memberships(scope, keyring, &earlier, header.as_ref());
         // The policy at the time of the deletion decides whether the disk still exists.
         if let Some(last) = last.as_ref().filter(|_| object::directory(scope, key) == object::VOLUMES) {
@@ -156,8 +174,16 @@ impl Item {
         if candidate.origin == Origin::LostWrite && object::directory(scope, key) == object::VOLUMES {
             memberships.push(Group::Volume(key.clone()));
         }
+        let state = if is_standby { values.state_on_standby() } else { values.state_by_origin()? };
+        let is_needed = |current: &&KeyValue| match state {
+            State::ToRevert | State::Terminating => true,
+            State::Same if current.value != earlier.value => true,
+            _ => object::directory(scope, key) == object::CLAIMS,
+        };
+        // Slices would keep their whole response in memory.
+        let copy = |kv: &KeyValue| KeyValue { key: key.clone(), value: Bytes::copy_from_slice(&kv.value), ..*kv };
         Some(Item {
-            state: if is_standby { values.state_on_standby() } else { values.state_by_origin()? },
+            state,
             sections: if is_standby || marker.is_some() { Vec::new() } else { values.sections(last.as_ref()) },
             is_undecryptable: is_standby && scope.split(key).is_some() && keyring.decrypt(key, &earlier.value).is_err(),
             marker,
@@ -168,14 +194,18 @@ impl Item {
                     || hazard::deletes_claims(scope, keyring, kv, &earlier)
             }),
             is_uncertain: candidate.is_uncertain,
-            current: candidate.current,
-            earlier,
+            is_present: current.is_some(),
+            current: current.filter(is_needed).map(copy),
+            earlier: Arc::clone(&summary),
             because_of: None,
-            header,
             memberships,
             lacks_volume: false,
             snapshot,
         })
+    }
+
+    pub fn header(&self) -> Option<&Header> {
+        self.earlier.outline.header.as_ref()
     }
 
     pub fn is_planned(&self) -> bool {
@@ -201,12 +231,12 @@ impl Item {
     }
 
     pub fn has_owners(&self) -> bool {
-        object::owner_uids(self.header.as_ref()).next().is_some()
+        object::owner_uids(self.header()).next().is_some()
     }
 
     /// The state of a restored item, given the primary's value a little later. A finalizer keeps a deleted object's key.
     pub fn state_if_found(&self, scope: &Scope, keyring: &Keyring, found: &KeyValue) -> State {
-        match object::header(scope, keyring, &found.key, &found.value).zip(self.header.as_ref()) {
+        match object::header(scope, keyring, &found.key, &found.value).zip(self.header()) {
             Some((now, earlier)) if now.uid != earlier.uid => State::Recreated,
             Some((now, _)) if now.deleting => State::Vanished,
             _ => State::Restored,
@@ -220,6 +250,8 @@ struct Values<'a> {
     options: Options<'a>,
     candidate: &'a Candidate,
     earlier: &'a KeyValue,
+    /// The bytes of [`AtUntil::Value`].
+    at_until: &'a Bytes,
     header: &'a Option<Header>,
     /// The header of the primary's present value.
     now: &'a Option<Header>,
@@ -314,7 +346,7 @@ impl Values<'_> {
             // `Drift` ignores the reference to one of several owners, which the garbage collector removes with that owner.
             Drift::Status if object::have_same_owners(header.as_ref(), now.as_ref()) => return None,
             Drift::OtherObject => State::Recreated,
-            _ if self.candidate.at_until == AtUntil::AbsentOrUnknown => State::ChangedLater,
+            _ if matches!(self.candidate.at_until, AtUntil::AbsentOrUnknown) => State::ChangedLater,
             _ if !revert_edits && !self.is_uninstalled_now() => State::Edited,
             _ if self.has_changed_later() => State::ChangedLater,
             _ if real::destroys(scope, keyring, current, Some(&earlier.value)) => State::Destructive,
@@ -333,7 +365,7 @@ impl Values<'_> {
                 return current.as_ref().is_some_and(|kv| PrimaryRevision(kv.mod_revision) > *known);
             }
             AtUntil::AbsentOrUnknown => return true,
-            AtUntil::Value(then) => then,
+            AtUntil::Value(_) => self.at_until,
         };
         match current {
             Some(current) => Drift::between(scope, keyring, key, then, &current.value) != Drift::Status,

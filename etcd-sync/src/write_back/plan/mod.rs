@@ -6,7 +6,9 @@
 mod check;
 mod item;
 mod proof;
+mod relatives;
 mod state;
+mod summary;
 mod text;
 
 use std::collections::{BTreeSet, HashSet};
@@ -16,7 +18,9 @@ use etcd_sync_model::recovery::{object, relations};
 
 pub use self::check::{PrimaryFacts, WriteBackRefusal};
 pub use self::item::{AtUntil, Candidate, Item, Options, Origin, SnapshotValue};
+pub use self::relatives::Links;
 pub use self::state::{Section, State};
+pub use self::summary::Sample;
 pub use self::text::NO_ADMISSION;
 
 #[derive(Clone, Debug, Default)]
@@ -32,11 +36,9 @@ pub struct WriteBackPlan {
 }
 
 impl WriteBackPlan {
-    /// Takes the selected candidates, the objects that were deleted with them, and the namespaces and CRDs that they need.
-    pub fn new(options: Options<'_>, candidates: Vec<Candidate>) -> WriteBackPlan {
+    /// Takes the selected items, the objects that were deleted with them, and the namespaces and CRDs that they need.
+    pub fn new(options: Options<'_>, mut others: Vec<Item>) -> WriteBackPlan {
         let Options { scope, selection, paused, .. } = options;
-        let mut others: Vec<Item> =
-            candidates.into_iter().filter_map(|candidate| Item::new(options, candidate)).collect();
         let mut items: Vec<Item> = others.extract_if(.., |item| selection.matches(scope, &item.earlier.key)).collect();
         let mut groups = HashSet::new();
         let mut known = 0;
@@ -46,14 +48,14 @@ impl WriteBackPlan {
                 (item.revives && item.is_planned()) || matches!(item.state, State::Recreated | State::Terminating)
             };
             for item in items[known..].iter().filter(brings_others) {
-                groups.extend(relations::led_by(scope, &item.earlier.key, item.header.as_ref()));
+                groups.extend(relations::led_by(scope, &item.earlier.key, item.header()));
             }
             known = items.len();
             items.extend(others.extract_if(.., |item| item.memberships.iter().any(|group| groups.contains(group))));
         }
         let planned = items.iter().filter(|item| item.is_planned());
         let needed: HashSet<Bytes> = planned.flat_map(|item| object::containers(scope, &item.earlier.key)).collect();
-        items.extend(others.extract_if(.., |item| item.current.is_none() && needed.contains(&item.earlier.key)));
+        items.extend(others.extract_if(.., |item| !item.is_present && needed.contains(&item.earlier.key)));
         items.sort_by(|one, other| one.earlier.key.cmp(&other.earlier.key));
         WriteBackPlan {
             items,
@@ -61,6 +63,12 @@ impl WriteBackPlan {
             unselected: others.iter().filter(|item| item.state == State::ToRestore).count() as u64,
             endangered_volumes: BTreeSet::new(),
         }
+    }
+
+    #[cfg(test)]
+    pub fn of_candidates(options: Options<'_>, candidates: Vec<Candidate>) -> WriteBackPlan {
+        let items = candidates.into_iter().filter_map(|candidate| Item::new(options, candidate).unwrap());
+        WriteBackPlan::new(options, items.collect())
     }
 
     /// The items that will be written.

@@ -3,47 +3,32 @@
 use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::object::{self, resource};
 
+use super::summary::{Encryption, Sample};
 use super::{Item, Section, WriteBackPlan};
 use crate::write_back::decodable::StoredType;
 
 const SECRETS: &[u8] = b"secrets";
 
-/// The encryption of a value. A key's name proves nothing, because many clusters call theirs `key1`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Encryption {
-    None,
-    /// The number of the configured key that decrypts the value.
-    Key(usize),
-    UnknownKey,
-}
-
-impl Encryption {
-    fn of(keyring: &Keyring, kv: &KeyValue) -> Encryption {
-        if Keyring::encrypted_by(&kv.value).is_none() {
-            return Encryption::None;
-        }
-        // With a wrong key, AES-CBC can still yield a valid padding.
-        let used = keyring.key_use(&kv.key, &kv.value).filter(|_| content::header(keyring, kv).is_some());
-        used.map_or(Encryption::UnknownKey, |used| Encryption::Key(used.number))
-    }
-}
-
 impl WriteBackPlan {
+    /// Whether no further samples could change the result of a check, because these show the encryption of every planned
+    /// object in its own resource. The checks of a snapshot's objects depend on all samples.
+    pub fn is_proved_by(&self, scope: &Scope, samples: &[Sample]) -> bool {
+        let known = samples.iter().filter(|sample| sample.encryption != Encryption::UnknownKey);
+        let in_use: HashSet<_> = known.map(|sample| (resource(scope, &sample.key), sample.encryption)).collect();
+        self.planned().filter(|item| scope.split(&item.earlier.key).is_some()).all(|item| {
+            item.snapshot.is_none()
+                && in_use.contains(&(resource(scope, &item.earlier.key), item.earlier.sample.encryption))
+        })
+    }
+
     /// The planned objects whose encryption none of the primary's `samples` has.
-    pub(super) fn with_unproved_encryption(
-        &self,
-        scope: &Scope,
-        keyring: &Keyring,
-        samples: &[KeyValue],
-    ) -> Vec<&Item> {
+    pub(super) fn with_unproved_encryption(&self, scope: &Scope, samples: &[Sample]) -> Vec<&Item> {
         let mut in_use: BTreeMap<_, HashSet<Encryption>> = BTreeMap::new();
-        for kv in samples {
-            in_use.entry(resource(scope, &kv.key)).or_default().insert(Encryption::of(keyring, kv));
+        for sample in samples {
+            in_use.entry(resource(scope, &sample.key)).or_default().insert(sample.encryption);
         }
         let has_unknown_key = in_use.values().any(|used| used.contains(&Encryption::UnknownKey));
         // A cluster that encrypts anything encrypts its Secrets, so they show whether the configuration is its own.
@@ -57,7 +42,7 @@ impl WriteBackPlan {
             let planned = resource(scope, &item.earlier.key);
             let may_be_encrypted = encrypts_broadly || planned.is_some_and(|(_, directory)| directory == SECRETS);
             let is_encrypted_again = item.snapshot.is_some_and(|value| value.is_encrypted_again);
-            match (Encryption::of(keyring, &item.earlier), in_use.get(&planned)) {
+            match (item.earlier.sample.encryption, in_use.get(&planned)) {
                 (Encryption::UnknownKey, _) => false,
                 // A missing or wrong --encryption-config must not turn encrypted values into plain ones.
                 (Encryption::None, _) if is_encrypted_again && has_unknown_key => false,
@@ -79,20 +64,19 @@ impl WriteBackPlan {
     pub(super) fn check_versions<'k>(
         &mut self,
         scope: &Scope,
-        keyring: &Keyring,
-        samples: &[KeyValue],
+        samples: &[Sample],
         present: impl Iterator<Item = &'k Bytes>,
     ) {
         if !self.planned().any(|item| item.snapshot.is_some()) {
             return;
         }
-        let in_use: HashSet<StoredType> = samples.iter().filter_map(|kv| StoredType::of(keyring, kv)).collect();
+        let in_use: HashSet<&StoredType> = samples.iter().filter_map(|sample| sample.stored_type.as_ref()).collect();
         let known = present.cloned().chain(self.planned().map(|item| item.earlier.key.clone()));
         let definitions: HashSet<Bytes> = known.filter(|key| object::is_crd(scope, key)).collect();
-        for item in self.items.iter_mut().filter(|item| item.is_planned() && item.header.is_some()) {
-            let Some(stored) = StoredType::of(keyring, &item.earlier) else { continue };
+        for item in self.items.iter_mut().filter(|item| item.is_planned() && item.header().is_some()) {
+            let Some(stored) = &item.earlier.sample.stored_type else { continue };
             let is_defined = object::containers(scope, &item.earlier.key).any(|key| definitions.contains(&key));
-            let is_proved = in_use.contains(&stored) || (!stored.is_cbor && (is_defined || stored.is_stable()));
+            let is_proved = in_use.contains(stored) || (!stored.is_cbor && (is_defined || stored.is_stable()));
             if !is_proved && !item.sections.contains(&Section::UnprovedVersions) {
                 item.sections.push(Section::UnprovedVersions);
             }

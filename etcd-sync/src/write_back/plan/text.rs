@@ -210,7 +210,7 @@ impl WriteBackPlan {
             keys => format!("The selection omits {}.\n", count(keys, "other deleted key")),
         };
         text + &self.recreated_text(scope, limit)
-            + &section(shared, &written(|item| object::owner_uids(item.header.as_ref()).count() > 1), limit)
+            + &section(shared, &written(|item| object::owner_uids(item.header()).count() > 1), limit)
             + &section(retained, &written(|item| item.adjustment() == Some(Adjustment::Retained)), usize::MAX)
             + &section(tokens, &written(|item| item.adjustment() == Some(Adjustment::TokenRemoved)), usize::MAX)
             + &section(no_volume, &written(|item| item.lacks_volume), usize::MAX)

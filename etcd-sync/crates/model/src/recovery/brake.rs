@@ -1,6 +1,6 @@
 //! Separates the mistake that engaged the brake from other deletions of the same minute.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use common_text::{UnixMs, count, quoted};
@@ -35,7 +35,7 @@ pub struct UnrelatedDeletions {
 
 impl UnrelatedDeletions {
     /// Searches the deletions that passed before the brake engaged.
-    pub fn find(scope: &Scope, evidence: &Evidence, logged: &BTreeMap<Bytes, EarlierValue>) -> Option<Self> {
+    pub fn find<V>(scope: &Scope, evidence: &Evidence, logged: &BTreeMap<Bytes, EarlierValue<V>>) -> Option<Self> {
         let all: Vec<String> = scope.kubernetes_prefixes().chain(scope.plain_prefixes()).map(str::to_owned).collect();
         let Evidence::Brake { trigger, .. } = evidence else { return None };
         let stopped = match trigger {
@@ -93,18 +93,26 @@ pub fn before_mistake(
 }
 
 /// The records of the Helm releases whose uninstallation began at or after this time, as they were before it.
-pub fn uninstalled_releases(
+/// `keep` is that of [`History::replay`].
+pub fn uninstalled_releases<V>(
     history: &History,
     scope: &Scope,
     keyring: &Keyring,
     since_ms: UnixMs,
-) -> Result<Vec<(Bytes, EarlierValue)>, Damaged> {
-    let recent = deletions::find(history, scope, keyring)?.into_iter().filter(|one| one.start.at_ms >= since_ms);
-    let record = |one: Deletion| {
-        let version = Some(Version { value: one.record?, is_waiting: false });
-        Some((one.key, EarlierValue { version, is_displaced: false, is_uncertain: false }))
-    };
-    Ok(recent.filter_map(record).collect())
+    mut keep: impl FnMut(&[u8], &Version) -> V,
+) -> Result<BTreeMap<Bytes, EarlierValue<V>>, Damaged> {
+    let all = deletions::find(history, scope, keyring)?.into_iter();
+    let recent = all.filter(|one| one.is_uninstallation && one.start.at_ms >= since_ms);
+    let starts: HashMap<Bytes, PrimaryRevision> = recent.map(|one| (one.key, one.start.revision)).collect();
+    let mut records = BTreeMap::new();
+    history.for_each_commit(|commit| {
+        for entry in commit.changes().filter(|entry| starts.get(&entry.key) == Some(&PrimaryRevision(entry.revision))) {
+            let version = Some(keep(&entry.key, &entry.previous.clone().unwrap_or_default()));
+            let record = EarlierValue { version, is_displaced: false, is_uncertain: false };
+            records.insert(Bytes::copy_from_slice(&entry.key), record);
+        }
+    })?;
+    Ok(records)
 }
 
 fn selection(prefixes: &[String]) -> String {

@@ -32,8 +32,8 @@ pub struct Deletion {
     /// The revision that created the key, or 0 if that precedes the log.
     pub created: PrimaryRevision,
     pub is_late: bool,
-    /// For a Helm release, its record before the uninstallation.
-    pub record: Option<Bytes>,
+    /// The start is the edit of a Helm release's record.
+    pub is_uninstallation: bool,
 }
 
 /// Whether a commit comes from a backlog or a resync, so that its time says little about its changes.
@@ -110,8 +110,7 @@ impl Finder<'_> {
                 self.found.push(deletion);
             }
         } else if entry.kind() == EntryKind::Updated && !commit.is_resync {
-            let record = Some(Bytes::copy_from_slice(&previous.value));
-            let deletion = Deletion { cascades: true, record, ..self.begin(entry, commit) };
+            let deletion = Deletion { cascades: true, is_uninstallation: true, ..self.begin(entry, commit) };
             self.edits.insert(release, Edit { deletion, was_deployed: header.label("status") == Some("deployed") });
         }
     }
@@ -134,7 +133,7 @@ impl Finder<'_> {
             memberships: relations::memberships(scope, keyring, &previous, header.as_ref()),
             created: self.created.get(key).copied().unwrap_or(PrimaryRevision::ZERO),
             is_late: is_late(commit),
-            record: None,
+            is_uninstallation: false,
         }
     }
 }

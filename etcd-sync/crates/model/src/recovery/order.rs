@@ -77,8 +77,8 @@ fn stages_by_kind(scope: &Scope, items: &[Item], wanted: &[usize]) -> Vec<Stage>
     let namespace_of =
         |index: &usize| object::name(scope, &items[*index].key).map(|name| name.namespace.unwrap_or(name.name));
     namespaces.sort_by_key(|index| (namespace_of(index), !object::is_namespace(scope, &items[*index].key)));
-    let namespaces =
-        namespaces.chunk_by(|one, other| namespace_of(one) == namespace_of(other)).map(<[_]>::to_vec).collect();
+    let namespaces = namespaces.chunk_by(|one, other| namespace_of(one) == namespace_of(other)).map(<[_]>::to_vec);
+    let namespaces = pack(items, namespaces, BATCH_KEYS_MAX);
     let generations = order(items, &related).into_iter().enumerate().map(|(number, families)| Stage {
         batches: pack(items, families, BATCH_KEYS_MAX),
         is_unordered: false,

@@ -8,12 +8,13 @@ use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::state::{Checkpoint, Phase, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_undo_log::{Assembler, Ending, GapReason, Recorder};
+use etcd_sync_undo_log::{Assembler, Blob, Ending, GapReason, Recorder};
 
 use super::{KEYS_PAGE, LogError, local_keys};
 use crate::cluster::headroom;
 use crate::cluster::history_size;
 use crate::cluster::read::{Scan, get_at};
+use crate::spool::Spool;
 
 /// The uncompressed size at which the entries from the history are compressed.
 const SEGMENT_BYTES: usize = 4 << 20;
@@ -60,7 +61,7 @@ pub(super) async fn record_since(
     scope: &Arc<Scope>,
     after: StandbyRevision,
     until: StandbyRevision,
-) -> Result<Result<(Recorder, Vec<Bytes>), Ending>, LogError> {
+) -> Result<Result<(Recorder, Vec<Blob>), Ending>, LogError> {
     let mut earliest = StandbyRevision::ZERO;
     loop {
         let mut recorder = match read_state(standby, keys, scope, after).await? {
@@ -95,12 +96,13 @@ async fn watch(
     recorder: &mut Recorder,
     after: StandbyRevision,
     until: StandbyRevision,
-) -> Result<Vec<Bytes>, WatchError> {
+) -> Result<Vec<Blob>, WatchError> {
     if after >= until {
         return Ok(Vec::new());
     }
     let mut watch = standby.watch_ranges_with_previous(&scope.standby_ranges(), (after + 1).get()).await?;
     let mut assembler = Assembler::new(after + 1);
+    let mut spool = Spool::default();
     let mut segments = Vec::new();
     let mut reached = after;
     while reached < until {
@@ -119,7 +121,7 @@ async fn watch(
         }
         let bytes = recorder.unwritten_bytes();
         if bytes >= SEGMENT_BYTES || (reached >= until && bytes > 0) {
-            segments.push(recorder.take_segment().0.compress());
+            segments.push(spool.keep(&recorder.take_segment().0.compress()));
         }
     }
     Ok(segments)

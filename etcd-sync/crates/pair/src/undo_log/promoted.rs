@@ -11,7 +11,7 @@ use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_undo_log::{Ending, GapReason, LogKeys, Retention};
+use etcd_sync_undo_log::{Blob, Damaged, Ending, GapReason, LogKeys, Retention};
 
 use super::history::record_since;
 use super::write::{NewSegment, apply_all, commit};
@@ -78,7 +78,8 @@ async fn end_span(
     };
     let (ending, end) = recorder.end().unwrap_or((Ending::Promotion, promoted));
     let (_, position) = recorder.take_segment();
-    let last = (!segments.is_empty()).then(|| NewSegment::new(segments.concat().into(), recorder.seen(), position));
+    let newest = Blob::concat(&segments).map_err(|_| Damaged)?;
+    let last = (!segments.is_empty()).then(|| NewSegment::new(newest, recorder.seen(), position));
     let fits = last.as_ref().is_none_or(|last| log.has_room_for(last.info.bytes));
     if fits {
         log.extend(recorder.seen(), last.as_ref().map(|last| last.info));

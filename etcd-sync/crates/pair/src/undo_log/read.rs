@@ -13,12 +13,13 @@ use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_undo_log::{Damaged, Ending, GapReason, LogKeys, Moment, Reach, Recorder, SegmentInfo, UndoLog};
+use etcd_sync_undo_log::{Blob, Damaged, Ending, GapReason, LogKeys, Moment, Reach, Recorder, SegmentInfo, UndoLog};
 use futures_util::TryStreamExt;
 
 use super::history::{is_compacted, record_since};
 use super::{LogError, StoredHead, read_head, segment_keys};
 use crate::record::snapshot::read_snapshot;
+use crate::spool::Spool;
 
 /// How long to wait for a running leader to write the changes that it has in memory. It does so every five seconds.
 pub(super) const LEADER_WAIT: Duration = Duration::from_secs(8);
@@ -128,16 +129,17 @@ pub(super) async fn read_segments(
     keys: &LogKeys,
     segments: &[SegmentInfo],
     revision: Revision,
-) -> Result<Vec<Bytes>, LogError> {
+) -> Result<Vec<Blob>, LogError> {
     let part_keys: Vec<Bytes> = segments.iter().flat_map(|segment| keys.parts(segment)).collect();
     let mut parts = standby.get_many(part_keys, revision);
+    let mut spool = Spool::default();
     let mut values = Vec::new();
     for segment in segments {
         let mut value = Vec::new();
         for _ in 0..segment.parts {
             value.extend_from_slice(&parts.try_next().await?.flatten().ok_or(Damaged)?.value);
         }
-        values.push(value.into());
+        values.push(spool.keep(&value));
     }
     Ok(values)
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
@@ -12,7 +11,9 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_undo_log::{Ending, GapReason, Head, History, LogKeys, Moment, Part, Reach, Retention, Span, UndoLog};
+use etcd_sync_undo_log::{
+    Blob, Ending, GapReason, Head, History, LogKeys, Moment, Part, Reach, Retention, Span, UndoLog,
+};
 
 use super::history::{first_readable, is_compacted, record_since, recorder_at};
 use super::read::{LEADER_WAIT, RETRY_PAUSE, check_size, ending_of, is_recording, read_segments};
@@ -138,7 +139,7 @@ impl Reader<'_> {
         Ok(parts)
     }
 
-    async fn read_stored(&self, log: &Retention, span: Span, bytes: u64) -> Result<Vec<Bytes>, LogError> {
+    async fn read_stored(&self, log: &Retention, span: Span, bytes: u64) -> Result<Vec<Blob>, LogError> {
         let segments: Vec<_> = log.segments_of(span).copied().collect();
         check_size(&segments, bytes)?;
         read_segments(self.etcd, &self.log_keys, &segments, self.revision.get()).await
@@ -181,7 +182,7 @@ impl Reader<'_> {
     }
 }
 
-fn part(earliest: Moment, latest: Moment, primary: ClusterId, segments: Vec<Bytes>) -> Part {
+fn part(earliest: Moment, latest: Moment, primary: ClusterId, segments: Vec<Blob>) -> Part {
     let log = UndoLog {
         earliest,
         latest: latest.revision,

@@ -60,7 +60,7 @@ impl World {
         }
         if !recording.recorder.is_in_resync() && self.random.below(60) == 0 {
             let (segment, _) = recording.recorder.take_segment();
-            recording.log.segments.push(segment.compress());
+            recording.log.segments.push(segment.compress().into());
             recording.log.latest = recording.recorder.checkpoint().applied();
             self.check_rewind(&recording);
             if self.random.below(3) == 0 {
@@ -140,7 +140,7 @@ impl World {
         if before < log.earliest.revision {
             return;
         }
-        log.segments.push(recorder.take_segment().0.compress());
+        log.segments.push(recorder.take_segment().0.compress().into());
         log.resync_revision = before + 1;
         let expected = self.in_scope(&self.primary, before.get());
         for (key, earlier) in log.replay(before).expect("the log is valid") {

@@ -1,14 +1,13 @@
 //! Stops replication for a rewind, and releases it again.
 
 use anyhow::{Context as _, Result, bail};
-use bytes::Bytes;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_model::journal::{Details, StepOutcome};
 use etcd_sync_pair::migrate::move_roles;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::undo_log::{LoadedLog, LogPart, NewSegment, commit};
-use etcd_sync_undo_log::{LogKeys, Moment, Target};
+use etcd_sync_undo_log::{Blob, LogKeys, Moment, Target};
 
 use crate::checks::liveness::position;
 use crate::output::refuse;
@@ -51,7 +50,7 @@ async fn commit_stop(
             log.resolve(Target::Revision(target.revision)).or_else(refuse)?;
         }
         takeover.on_attempt(&record).await;
-        let newest = Bytes::from(log.segments.concat());
+        let newest = Blob::concat(&log.segments)?;
         let segment =
             (!log.segments.is_empty()).then(|| NewSegment::new(newest, record.revision, Moment::of(checkpoint)));
         let mut head = stored.head;

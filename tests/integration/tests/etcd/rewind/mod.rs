@@ -1,5 +1,6 @@
 //! The undo log, `rewind list` and `rewind restore` on real etcds. `failover::rewind` tests `failover --to`.
 
+mod cost;
 mod gaps;
 mod large_history;
 mod log;

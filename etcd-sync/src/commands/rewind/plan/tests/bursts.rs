@@ -22,7 +22,7 @@ fn printed(changes: impl IntoIterator<Item = (u64, EntryKind, KeyValue)>) -> Vec
         latest: PrimaryRevision(99),
         complete_ms: UnixMs::ZERO,
         resync_revision: PrimaryRevision::ZERO,
-        segments: vec![segment.compress()],
+        segments: vec![segment.compress().into()],
     };
     let history = &History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None });
     let scope =

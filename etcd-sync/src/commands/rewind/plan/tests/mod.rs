@@ -70,6 +70,16 @@ fn kind_can_be_a_short_name_from_a_crd() {
 }
 
 #[test]
+fn only_crds_that_may_have_another_name_for_a_kind_are_read() {
+    let crds = ["mice.example.com", "widgets.example.com", "widgets.example.org"]
+        .map(|name| plain(&format!("apiextensions.k8s.io/customresourcedefinitions/{name}")).key);
+    for (kind, expected) in [("cm", 0), ("Secret", 0), ("Widget", 0), ("ms.example.com", 2), ("Mouse", 3)] {
+        let selection = Selection { kinds: vec![kind.to_owned()], ..Selection::default() };
+        assert_eq!(selection.crds_to_read(&scope(), &crds).len(), expected, "{kind}");
+    }
+}
+
+#[test]
 fn namespace_selects_its_own_object_but_no_namespace_with_a_longer_name() {
     let selection = Selection { namespaces: vec!["shop".to_owned()], ..Selection::default() };
     let keys = ["namespaces/shop", "secrets/shop/a", "secrets/shop-2/a", "clusterroles/shop"];

@@ -3,25 +3,31 @@ use etcd_sync_core::link::paused::{Pause, Paused};
 
 use super::*;
 use crate::write_back::hazard::Hazard;
-use crate::write_back::plan::{Candidate, Options, PrimaryFacts, Section, State, WriteBackPlan, WriteBackRefusal};
+use crate::write_back::plan::{
+    Candidate, Options, PrimaryFacts, Sample, Section, State, WriteBackPlan, WriteBackRefusal,
+};
 
 /// 2026-01-01T01:00:00Z.
 const NOW_MS: u64 = 1_767_229_200_000;
 
 fn deleted(kv: KeyValue) -> Candidate {
-    Candidate { key: kv.key, earlier: Some(kv.value), ..Candidate::default() }
+    Candidate { key: kv.key, earlier: Some(kv.value.into()), ..Candidate::default() }
+}
+
+fn samples(objects: &[KeyValue]) -> Vec<Sample> {
+    objects.iter().map(|kv| Sample::of(&scope(), &Keyring::none(), kv)).collect()
 }
 
 fn primary_with(objects: &[KeyValue]) -> PrimaryFacts {
     let by_key = objects.iter().map(|kv| (kv.key.clone(), kv.clone()));
-    PrimaryFacts { objects: by_key.collect(), samples: objects.to_vec(), ..PrimaryFacts::default() }
+    PrimaryFacts { objects: by_key.collect(), samples: samples(objects), ..PrimaryFacts::default() }
 }
 
 fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFacts) -> WriteBackPlan {
     let scope = &scope();
     let keyring = &Keyring::none();
     let paused = &Paused::default();
-    let mut plan = WriteBackPlan::new(
+    let mut plan = WriteBackPlan::of_candidates(
         Options {
             scope,
             keyring,
@@ -141,7 +147,7 @@ fn unencrypted_value_needs_a_live_one_as_proof_if_its_resource_may_be_encrypted(
         ("deployments/shop/a", Some(encrypted("secrets/shop/b")), true),
         ("deployments/shop/a", Some(encrypted("serviceaccounts/shop/default")), false),
     ] {
-        let primary = PrimaryFacts { samples: Vec::from_iter(live), ..primary_with(&[plain("namespaces/shop")]) };
+        let primary = PrimaryFacts { samples: samples(live.as_slice()), ..primary_with(&[plain("namespaces/shop")]) };
         let plan = plan(&Selection::default(), vec![deleted(plain(restored))], &primary);
         let refusal = |allow_unproved| plan.refusal(&scope(), &Keyring::none(), &primary, allow_unproved);
         assert_eq!(refusal(false).is_none(), is_proved, "{restored} beside {:?}", primary.samples);
@@ -153,7 +159,7 @@ fn plan_with(revert_edits: bool, paused: &Paused, candidates: Vec<Candidate>) ->
     let scope = &scope();
     let keyring = &Keyring::none();
     let selection = &Selection::default();
-    WriteBackPlan::new(
+    WriteBackPlan::of_candidates(
         Options {
             scope,
             keyring,
