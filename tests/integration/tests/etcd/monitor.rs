@@ -16,6 +16,7 @@ use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::link::{Link, await_ready};
 use etcd_sync_harness::load::{Writer, WriterOptions, load};
+use etcd_sync_harness::relay::{Breakpoint, Relay, RelayOptions};
 use etcd_sync_harness::soak::rounds;
 use etcd_sync_pair::Side;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -228,6 +229,31 @@ async fn monitor_check_stays_correct_during_compactions_and_member_failures() ->
     }
     writer.stop().await?;
     assert!(moments.iter().any(|moments| *moments > Some(1)), "no comparison saw a compaction: {moments:?}");
+    Ok(())
+}
+
+/// A second observation could find other revisions, so that the advice would contradict the rest of the page. Only an
+/// observation reads the primary's record, and its tick cannot end while that read is held.
+#[tokio::test(flavor = "multi_thread")]
+async fn monitor_observes_the_pair_once_in_each_tick() -> Result<()> {
+    let (link, _daemon, _) = start_small_link(1).await?;
+    let (held, mut messages) = tokio::sync::mpsc::unbounded_channel();
+    let breakpoint = Some(Breakpoint { fragment: b"/default/open-run", held });
+    let relay = Relay::in_front_of(&link.primary, RelayOptions { breakpoint, ..RelayOptions::default() }).await?;
+    let mut flags = link.standby.flags(Side::Standby);
+    flags.extend([relay.flag(Side::Primary), "--check-interval=1d".into(), "--deep-check-interval=0".into()]);
+    let monitor = Daemon::start_monitor("127.0.0.1", &flags, &[])?;
+    let mut next = async || tokio::time::timeout(WAIT_TIMEOUT, messages.recv()).await?.context("the relay has stopped");
+    let state = || async { anyhow::Ok(serde_json::from_str::<Value>(&monitor.http("/api/state").await?.1)?) };
+    let mut ticks = Vec::new();
+    for _ in 0..4 {
+        let request = next().await?;
+        await_until("the monitor answers", WAIT_TIMEOUT, || async { state().await.map(|_| None) }).await?;
+        ticks.push(state().await?["samples"].as_array().context("there are no samples")?.len());
+        request.release();
+        next().await?.release();
+    }
+    ensure!(ticks.is_sorted_by(|earlier, later| earlier < later), "the reads were in these ticks: {ticks:?}");
     Ok(())
 }
 
