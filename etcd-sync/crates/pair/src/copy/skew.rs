@@ -62,6 +62,7 @@ impl SkewReader {
                 Pause::Unserved { stored } if served.as_ref().is_some_and(|served| served.reads(resource, stored)) => {
                     None
                 }
+                Pause::Unreadable { key, .. } if key.as_bytes() == self.pair.keys.paused_kinds => None,
                 Pause::Unreadable { key, .. } => self.pause_if_unreadable(resource, key).await?,
                 Pause::Unserved { .. } => self.has_objects(resource).await?.then(|| pause.clone()),
                 Pause::NewerDefinition { .. } | Pause::DroppedVersion { .. } => self

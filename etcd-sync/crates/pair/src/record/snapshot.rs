@@ -7,7 +7,7 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use common_runtime::retry::{self, Retryable};
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
@@ -17,6 +17,7 @@ use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::history::HistoryRecord;
 use etcd_sync_core::link::holds::HoldFaultRecord;
 use etcd_sync_core::link::pause_reason::PauseReason;
+use etcd_sync_core::link::paused::{Pause, Paused};
 use etcd_sync_core::link::reclaim::{RECLAIM, Reclaim};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Promotion;
@@ -35,6 +36,8 @@ use crate::migrate::stored_roles;
 /// Time limit and delay for retrying a read after a compaction.
 const COMPACTIONS_TIMEOUT: Duration = Duration::from_secs(10);
 const COMPACTIONS_PAUSE: Duration = Duration::from_millis(10);
+
+const INVALID: &str = "is not valid. Restart the synchronizer, which replaces it";
 
 /// The reason why a fact is not known.
 #[derive(Debug, thiserror::Error)]
@@ -113,12 +116,12 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         }
         _ => stored_roles(etcd, revision).await?,
     };
-    let conflict = roles.conflict().map(|conflict| Condition {
-        reason: PauseReason::RoleConflict,
-        paused: conflict.to_string(),
-        since_ms: now_ms(),
-        holder: "etcd-sync".to_owned(),
-    });
+    let pause = |reason, paused| Condition { reason, paused, since_ms: now_ms(), holder: "etcd-sync".to_owned() };
+    let conflict = roles.conflict().map(|conflict| pause(PauseReason::RoleConflict, conflict.to_string()));
+    let decode_condition = |kv: &KeyValue| {
+        Condition::decode(&kv.value)
+            .unwrap_or_else(|_| pause(PauseReason::Unknown, format!("the reason in {} {INVALID}", printable(&kv.key))))
+    };
     let contact = take(&keys.primary_contact);
     let condition = take(&keys.condition);
     Ok(ClusterSnapshot {
@@ -138,7 +141,7 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         hold_fault: Fact::decode(take(&keys.hold_fault), HoldFaultRecord::decode),
         default_objects: Fact::decode(take(&keys.default_objects), DefaultObjects::decode),
         copied: take(&keys.copied),
-        condition: conflict.or_else(|| Condition::decode(&condition.as_ref()?.value).ok()),
+        condition: conflict.or_else(|| condition.as_ref().map(decode_condition)),
         condition_revision: condition.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),
         primary_contact: (contact.as_ref().or(roles.primary_contact(keys)))
             .and_then(|kv| serde_json::from_slice(&kv.value).ok()),
@@ -146,10 +149,17 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         repaired_revision: take(&keys.repaired)
             .and_then(|kv| std::str::from_utf8(&kv.value).ok()?.parse().ok().map(StandbyRevision)),
         read_back: take(&keys.read_back).and_then(|kv| serde_json::from_slice(&kv.value).ok()),
-        paused_kinds: (take(&keys.paused_kinds).and_then(|kv| serde_json::from_slice(&kv.value).ok()))
-            .unwrap_or_default(),
+        paused_kinds: take(&keys.paused_kinds).as_ref().map(decode_paused).unwrap_or_default(),
         open_run: take(&keys.open_run),
         candidates: candidates(election.kvs),
+    })
+}
+
+/// An invalid list counts as a pause of unknown resources. A synchronizer finds no cause for that pause, and so resyncs.
+fn decode_paused(kv: &KeyValue) -> Paused {
+    serde_json::from_slice(&kv.value).unwrap_or_else(|_| {
+        let pause = Pause::Unreadable { key: printable(&kv.key), problem: format!("this list {INVALID}") };
+        Paused([("unknown resources".to_owned(), pause)].into())
     })
 }
 
