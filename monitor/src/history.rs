@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common_text::UnixMs;
-use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_model::compare::check::{CappedList, CheckReport, Difference, Finding};
+use etcd_sync_model::compare::check::{CappedList, CheckReport, Finding};
 use etcd_sync_model::verdict::CheckRecord as StoredResult;
 
 use crate::view::{CheckOutcome, CheckResult, Consistency};
@@ -133,10 +132,7 @@ impl History {
         if self.last(false).is_some() {
             return;
         }
-        let mismatched =
-            verdict.mismatched.first.iter().map(|one| Finding::new(&one.key, Difference::Mismatched(Drift::Content)));
-        let mismatched = CappedList { first: mismatched.collect(), count: verdict.mismatched.count };
-        let report = Arc::new(CheckReport { mismatched, ..verdict.report() });
+        let report = Arc::new(verdict.report());
         let started_ms = verdict.ended_ms - verdict.took_ms;
         // ID 0 is free, because this process counts from 1.
         let result = CheckResult::new(0, started_ms, verdict.took_ms, false, &Ok(Arc::clone(&report)));
@@ -231,8 +227,9 @@ pub mod tests {
     use std::sync::LazyLock;
 
     use etcd_sync_core::etcd::cluster_id::ClusterId;
+    use etcd_sync_core::link::drift::Drift;
     use etcd_sync_core::scope::{Scope, ScopeConfig};
-    use etcd_sync_model::compare::check::{ComparedAt, Comparison, SurplusReason, Suspect, ValueDetails};
+    use etcd_sync_model::compare::check::{ComparedAt, Comparison, Difference, SurplusReason, Suspect, ValueDetails};
 
     use super::*;
 

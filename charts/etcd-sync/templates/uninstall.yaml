@@ -40,6 +40,8 @@ rules:
   # To restart the pods that lack a sidecar after a promotion. A dry run needs `create` too.
   - {apiGroups: [""], resources: [pods], verbs: [list, create]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  # For the preflight before a promotion.
+  - {apiGroups: [platform.tkestack.io], resources: [machines], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

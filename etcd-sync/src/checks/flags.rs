@@ -49,7 +49,7 @@ pub struct DnsFromArgs {
 }
 
 /// Thresholds for warnings and failures.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args)]
 pub struct Limits {
     /// How long the standby may take to catch up.
     ///

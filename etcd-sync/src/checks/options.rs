@@ -59,7 +59,7 @@ pub fn default_dns_from(config: &Config) -> Option<IpAddr> {
 }
 
 /// The settings of the checks before a switch.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ReadinessConfig {
     pub limits: Limits,
     pub monitor: Option<Monitor>,

@@ -21,18 +21,6 @@ pub enum Verdict {
     NotReady(Vec<&'static str>),
 }
 
-/// The result of searching the standby's history for other clients' changes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum HistoryCheck {
-    Read {
-        /// The keys that other clients deleted, replaced or marked for deletion. A failover repairs them.
-        lost: HashSet<String>,
-        is_complete: bool,
-    },
-    /// The history was not read, for this reason.
-    Unread(String),
-}
-
 impl Verdict {
     /// A failure of a check in `accepted` counts as a warning.
     pub fn of(findings: &[Finding], accepted: &[String]) -> Verdict {
@@ -73,29 +61,30 @@ impl Verdict {
     }
 }
 
-impl HistoryCheck {
-    pub fn of(scan: &DamageScan) -> HistoryCheck {
-        HistoryCheck::Read { lost: scan.lost_keys(), is_complete: scan.is_complete }
-    }
-}
-
 /// Adds a finding for each reason why a failover would refuse although the preflight's `findings` do not show it.
-/// `contact_ms` is the synchronizer's last contact with the primary.
+/// `contact_ms` is the synchronizer's last contact with the primary. `history` is the standby's, or the reason why it was
+/// not searched. A rewind gives the `settled` keys their values.
 pub fn add_failover_findings(
     mut findings: Vec<Finding>,
     compared: &Compared,
     contact_ms: Option<UnixMs>,
-    history: &HistoryCheck,
+    history: Result<&DamageScan, &str>,
+    settled: &HashSet<String>,
 ) -> Vec<Finding> {
     let check = Check::Comparison;
     let unchecked = |id: WarningId, reason: UncheckedReason| {
         Finding::warn(check, id.about(&[]), reason.to_string(), "to accept the risk, pass --accept-unchecked")
     };
-    let mut comparison = compared.newest().cloned();
-    if let HistoryCheck::Read { lost, .. } = history
-        && !lost.is_empty()
-    {
-        comparison = comparison.map(|comparison| comparison.after_recovery(lost, &HashSet::new()));
+    let lost = history.map(DamageScan::lost_keys).unwrap_or_default();
+    let comparison = compared.newest().map(|comparison| comparison.after_recovery(&lost, settled));
+    let left = comparison.as_ref().map_or(0, |after| after.mismatched);
+    if compared.newest().is_some_and(|before| before.mismatched > left) {
+        findings.retain(|finding| finding.check != Check::Values);
+        let evidence = format!("different on the standby, and not rewritten by the failover: {}", count(left, "value"));
+        let fix = format!("to keep them, pass --accept-mismatched {left}");
+        findings.extend((left > 0).then(|| Finding::fail(Check::Values, evidence, fix)));
+    }
+    if !lost.is_empty() {
         if comparison.as_ref().is_some_and(|comparison| comparison.missed == 0) {
             findings.retain(|finding| finding.check != check || finding.level != Level::Fail);
         }
@@ -108,13 +97,11 @@ pub fn add_failover_findings(
         findings.push(unchecked(WarningId::NoUsableComparison, reason));
     }
     match history {
-        HistoryCheck::Read { is_complete: true, .. } => {}
-        HistoryCheck::Read { .. } => {
-            findings.push(unchecked(WarningId::HistoryCompacted, UncheckedReason::HistoryIncomplete));
-        }
-        HistoryCheck::Unread(why) => findings.push(Finding::warn(
+        Ok(DamageScan { is_complete: true, .. }) => {}
+        Ok(_) => findings.push(unchecked(WarningId::HistoryCompacted, UncheckedReason::HistoryIncomplete)),
+        Err(why) => findings.push(Finding::warn(
             check,
-            WarningId::HistoryUnknown.about(&[why]),
+            WarningId::HistoryUnknown.about(&[&why]),
             format!("the standby's history was not searched for deleted keys: {why}"),
             "the failover searches it before it changes anything",
         )),
@@ -125,7 +112,7 @@ pub fn add_failover_findings(
 
 pub fn effective_level(finding: &Finding, accepted: &[String]) -> Level {
     match finding.level {
-        Level::Fail if accepted.iter().any(|name| name == finding.check.name()) => Level::Warn,
+        Level::Fail if finding.check.is_in(accepted) => Level::Warn,
         level => level,
     }
 }
@@ -142,44 +129,76 @@ fn leaves_keys_unchecked(finding: &Finding) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use etcd_sync_core::etcd::kv::KeyValue;
+    use etcd_sync_core::link::foreign::DamageKind;
+    use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+    use etcd_sync_model::damage::Damaged;
     use etcd_sync_model::findings::comparison::{Comparison, LastComparison};
 
     use super::*;
 
-    fn history(lost: &[&str], is_complete: bool) -> HistoryCheck {
-        HistoryCheck::Read { lost: lost.iter().map(|key| (*key).to_owned()).collect(), is_complete }
+    fn history(lost: &[&'static str], is_complete: bool) -> DamageScan {
+        let deleted = |key: &&'static str| Damaged {
+            before: KeyValue { key: (*key).into(), value: "v".into(), create_revision: 1, mod_revision: 1, lease: 0 },
+            damage_kind: DamageKind::Deleted,
+            current_revision: StandbyRevision::ZERO,
+            edit: None,
+            finished: None,
+            existed_at: PrimaryRevision::ZERO,
+        };
+        DamageScan { damaged: lost.iter().map(deleted).collect(), is_complete }
     }
 
     /// The verdict for a monitor's result from time 0.
-    fn verdict(findings: Vec<Finding>, contact_ms: u64, history: &HistoryCheck) -> Verdict {
+    fn verdict(findings: Vec<Finding>, contact_ms: u64, history: Result<&DamageScan, &str>) -> Verdict {
         let last = LastComparison::Available(Comparison { ended_ms: Some(UnixMs::ZERO), ..Comparison::default() });
         let compared = Compared::Failed { why: "down".into(), last };
-        Verdict::of(&add_failover_findings(findings, &compared, Some(UnixMs(contact_ms)), history), &[])
+        Verdict::of(
+            &add_failover_findings(findings, &compared, Some(UnixMs(contact_ms)), history, &HashSet::new()),
+            &[],
+        )
     }
 
     #[test]
     fn failover_is_ready_only_if_it_needs_no_flag() {
-        assert_eq!(verdict(vec![], 0, &history(&[], true)), Verdict::Ready);
-        assert_eq!(verdict(vec![], 3_600_000, &history(&[], true)), Verdict::Unchecked);
-        assert_eq!(verdict(vec![], 0, &history(&[], false)), Verdict::Unchecked);
-        assert_eq!(verdict(vec![], 0, &HistoryCheck::Unread("too long".into())), Verdict::Unchecked);
+        assert_eq!(verdict(vec![], 0, Ok(&history(&[], true))), Verdict::Ready);
+        assert_eq!(verdict(vec![], 3_600_000, Ok(&history(&[], true))), Verdict::Unchecked);
+        assert_eq!(verdict(vec![], 0, Ok(&history(&[], false))), Verdict::Unchecked);
+        assert_eq!(verdict(vec![], 0, Err("too long")), Verdict::Unchecked);
     }
 
     #[test]
     fn failover_is_ready_if_it_repairs_every_missed_key() {
         let missed_keys = vec!["/a".to_owned(), "/b".to_owned()];
         let compared = Compared::Now(Comparison { missed: 2, missed_keys, ..Comparison::default() });
-        let verdict = |lost| {
+        let verdict = |lost: &[&'static str]| {
             let findings = vec![Finding::fail(Check::Comparison, "2 keys are missed", "do not switch")];
-            Verdict::of(&add_failover_findings(findings, &compared, None, &history(lost, true)), &[])
+            Verdict::of(
+                &add_failover_findings(findings, &compared, None, Ok(&history(lost, true)), &HashSet::new()),
+                &[],
+            )
         };
         assert_eq!(verdict(&["/a", "/b"]), Verdict::Ready);
         assert_eq!(verdict(&["/a", "/c"]), Verdict::NotReady(vec!["check"]));
     }
 
     #[test]
+    fn values_that_the_failover_rewrites_need_no_flag() {
+        let mismatched_keys = vec!["/a".to_owned(), "/b".to_owned()];
+        let compared = Compared::Now(Comparison { mismatched: 2, mismatched_keys, ..Comparison::default() });
+        let fix = |settled: &str| {
+            let findings = vec![Finding::fail(Check::Values, "2 values", "pass --accept-mismatched 2")];
+            let settled = HashSet::from([settled.to_owned()]);
+            let findings = add_failover_findings(findings, &compared, None, Ok(&history(&["/a"], true)), &settled);
+            findings.into_iter().find_map(|finding| finding.fix)
+        };
+        assert_eq!(fix("/b"), None);
+        assert!(fix("/c").unwrap().ends_with("--accept-mismatched 1"));
+    }
+
+    #[test]
     fn surplus_keys_leave_nothing_unchecked() {
         let surplus = Finding::warn(Check::Comparison, WarningId::SurplusKeys.about(&[]), "1 key", "prune it");
-        assert_eq!(verdict(vec![surplus], 0, &history(&[], true)), Verdict::Ready);
+        assert_eq!(verdict(vec![surplus], 0, Ok(&history(&[], true))), Verdict::Ready);
     }
 }

@@ -1,53 +1,77 @@
-//! Reads the risks of a promotion from the standby alone, for [`Risks::decide`].
+//! Reads the risks of a promotion from the standby, for a failover and for the uninstall hook.
 
 use std::collections::HashSet;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
-use common_kms::Encryption;
-use common_runtime::clock::now_ms;
-use etcd_sync_config::Config;
-use etcd_sync_model::findings::comparison::Comparison;
-use etcd_sync_model::journal::Loss;
+use etcd_sync_core::link::state::Phase;
+use etcd_sync_model::damage::Damaged;
+use etcd_sync_model::findings::Finding;
+use etcd_sync_model::findings::comparison::{Compared, LastComparison};
 use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::promotion::Risks;
-use etcd_sync_pair::compare::verdict::remove_arrived;
-use etcd_sync_pair::damage::{DamageScan, History, Scanner};
+use etcd_sync_pair::damage::{DamageScan, Scanner};
 use etcd_sync_pair::pair::Pair;
-use tokio::time::timeout;
+use etcd_sync_pair::read::read_within;
 
-use super::account::{add_repairs, link_state};
-use crate::checks::liveness::position::record_with_checkpoint;
+use super::account::{add_preflight, add_repairs, link_state};
+use super::plan::MissingKeys;
+use super::steps::RepairStep;
+use crate::checks::Readiness;
+use crate::checks::verdict::add_failover_findings;
 
-/// The time limit for scanning the standby's history. Helm does not wait long for its hook.
-const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
+pub struct StandbyFacts {
+    pub findings: Vec<Finding>,
+    pub missing: MissingKeys,
+    pub repair: RepairStep,
+    /// The keys that other clients edited. They stay.
+    pub edited: Vec<Damaged>,
+    /// The reason why the standby's history could not be read.
+    pub history_error: Option<String>,
+}
 
-/// Reads the risks and the loss of promoting the standby of `pair` without a failover's preflight and repair. Keys that
-/// other clients have deleted therefore count as missed. The caller adds its evidence about the primary.
-pub async fn read_risks(config: &Config, pair: &Pair, encryption: &Encryption) -> Result<(Risks, Account)> {
-    let Pair { standby, keys, .. } = pair;
-    let mut scanner = Scanner::new(History { standby, keys, scope: &config.scope, encryption });
-    let history = match timeout(SCAN_TIMEOUT, Box::pin(scanner.scan())).await {
-        Ok(Ok(history)) => history,
-        Ok(Err(_)) | Err(_) => DamageScan::UNKNOWN,
-    };
-    // A resync completes the history and deletes the monitor's result, so the record is read after the history.
-    let (record, checkpoint) = record_with_checkpoint(pair).await?;
-    let contact_ms = record.primary_contact.as_ref().map(|contact| contact.at_ms);
-    let mut last = record.current_verdict().map(|result| result.comparison());
-    if let Some(last) = &mut last {
-        remove_arrived(standby, keys, last).await.context("the standby cannot be read")?;
+/// Adds the standby's history and ledgers to a failover's `preflight`, and completes the `account`. A rewind passes the keys
+/// that it gives their values. The caller adds its evidence about the primary to the risks.
+pub async fn read_standby(
+    pair: &Pair,
+    phase: Phase,
+    mut preflight: Readiness,
+    scanner: &mut Scanner<'_>,
+    scan_limit: Duration,
+    rewound: Option<&HashSet<String>>,
+    account: &mut Account,
+) -> (Risks, StandbyFacts) {
+    let settled = rewound.cloned().unwrap_or_default();
+    let mut state = link_state(pair, &preflight.facts.link, account).await;
+    // Scan the history last, because etcd blocks the standby's writes while it loads the history.
+    let scan = read_within(scan_limit, Box::pin(scanner.scan())).await;
+    let history_error = scan.as_ref().err().map(ToString::to_string);
+    let mut history = scan.unwrap_or(DamageScan::UNKNOWN);
+    history.damaged.retain(|one| !settled.contains(&one.name()));
+    add_repairs(&mut state.ledgers, scanner);
+    // A rewind drops the primary's later changes on purpose, so the keys that they would delete are no loss.
+    if let Some(request) = state.approval_request.as_mut().filter(|_| rewound.is_some()) {
+        request.losses = None;
     }
 
-    let mut account = Account::at(Loss::new(&checkpoint, record.primary_contact, now_ms()));
-    let mut state = link_state(pair, &config.link, &mut account).await;
+    let repaired = history.lost_keys();
+    let contact_ms = preflight.facts.contact_ms();
+    let compared = &mut preflight.facts.compared;
+    preflight.findings = add_failover_findings(preflight.findings, compared, contact_ms, Ok(&history), &settled);
+    if let Compared::Now(last) | Compared::Failed { last: LastComparison::Available(last), .. } = compared {
+        *last = last.after_recovery(&repaired, &settled);
+    }
+    let comparison = preflight.facts.compared.newest();
+    let risks = Risks {
+        repairable: repaired.len() as u64,
+        ..Risks::of_standby(phase, comparison, contact_ms, history.is_complete)
+    };
     account.add_history(&history.damaged, history.is_complete);
-    add_repairs(&mut state.ledgers, &scanner);
-    account.add_link_state(&state);
-    account.add_last_comparison(last.as_ref(), &state);
+    add_preflight(account, &state, &preflight);
+    account.remove_differences(&repaired);
+    account.remove_differences(&settled);
 
-    let lost = history.lost_keys();
-    let others: Option<Comparison> = last.map(|last| last.after_recovery(&lost, &HashSet::new()));
-    let risks = Risks::of_standby(checkpoint.phase, others.as_ref(), contact_ms, history.is_complete);
-    Ok((Risks { missed: risks.missed + lost.len() as u64, ..risks }, account))
+    let (lost, edited) = history.damaged.into_iter().partition(Damaged::is_lost);
+    let missing = MissingKeys::of(comparison);
+    let repair = RepairStep { lost, settled };
+    (risks, StandbyFacts { findings: preflight.findings, missing, repair, edited, history_error })
 }

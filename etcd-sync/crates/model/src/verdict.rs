@@ -7,6 +7,7 @@ use common_text::{UnixMs, age, count, moment};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
@@ -118,8 +119,9 @@ impl CheckRecord {
             compared: self.keys,
             unproved: self.unproved,
             undecryptable: self.undecryptable,
-            missed: self.missed.kept(),
-            surplus: self.surplus.kept(),
+            missed: self.missed.kept(Difference::Missed),
+            surplus: self.surplus.kept(Difference::Surplus(SurplusReason::Leftover)),
+            mismatched: self.mismatched.kept(Difference::Mismatched(Drift::Content)),
             ..CheckReport::default()
         }
     }
@@ -137,8 +139,8 @@ impl CheckRecord {
             // While nothing is replicated, only this record shows how far ahead the primary is. A new revision of the
             // primary therefore counts as a changed result.
             let head = (verdict.basis == Basis::Head).then_some(verdict.primary_head);
-            let counts = (verdict.surplus.count, verdict.mismatched.count);
-            (verdict.missed.clone(), counts, verdict.unproved > 0, verdict.synchronizer, head)
+            let lists = [verdict.missed.clone(), verdict.mismatched.clone()];
+            (lists, verdict.surplus.count, verdict.unproved > 0, verdict.synchronizer, head)
         };
         stored.is_none_or(|old| {
             summary(old) != summary(self) || self.ended_ms.abs_diff(old.ended_ms) >= REWRITE_INTERVAL_MS
@@ -186,10 +188,10 @@ impl Keys {
         Keys { count: kept.count, first: first.collect() }
     }
 
-    fn kept(&self) -> CappedList {
+    fn kept(&self, difference: Difference) -> CappedList {
         let finding = |one: &Key| Finding {
             too_large: one.too_large,
-            ..Finding::new(&one.key, one.reason.map_or(Difference::Missed, Difference::Surplus))
+            ..Finding::new(&one.key, one.reason.map_or(difference, Difference::Surplus))
         };
         CappedList { first: self.first.iter().map(finding).collect(), count: self.count }
     }
@@ -316,7 +318,9 @@ mod tests {
             first: vec![Finding::new("/b", surplus), Finding::new(&"x".repeat(BYTES_MAX), surplus)],
             count: 2,
         };
+        report.mismatched.add(|_| Finding::new("/c", Difference::Mismatched(Drift::Content)));
         let verdict = CheckRecord::of(&report, ClusterId(0xc1), UnixMs(5));
+        assert_eq!(verdict.report().mismatched, report.mismatched);
         assert_eq!((verdict.missed.first.len(), verdict.missed.count), (KEYS_MAX, 1_000));
         assert_eq!((verdict.surplus.first.len(), verdict.surplus.count), (1, 2));
         assert_eq!(serde_json::from_slice::<CheckRecord>(&verdict.encode()).unwrap(), verdict);

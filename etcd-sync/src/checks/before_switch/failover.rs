@@ -103,9 +103,11 @@ fn comparison_warning(seen: &SwitchObservation, last: &LastComparison) -> Option
             format!("the monitor's last comparison left {} unexamined", count(differences, "difference")),
             "give `etcd-sync-monitor` a longer --check-timeout, and wait for its next comparison",
         ),
-        (Objection::Missed(missed), _) => {
-            let keys = count(missed, "missed key");
-            let is_repaired = matches!(&seen.comparison.compared, Compared::Now(now) if now.missed == 0);
+        (objection @ (Objection::Missed(keys) | Objection::Mismatched(keys)), _) => {
+            let keys =
+                count(keys, if objection == Objection::Missed(keys) { "missed key" } else { "mismatched value" });
+            let is_repaired =
+                matches!(&seen.comparison.compared, Compared::Now(now) if now.missed + now.mismatched == 0);
             let fix = if is_repaired { AWAIT_MONITOR } else { "see the check `check`" };
             let warning = WarningId::MissingKeys.about(&[]);
             let evidence = format!("a failover would stop: the monitor's last result lists {keys}");

@@ -20,7 +20,6 @@ use super::lag::LagFact;
 use crate::checks::outage::Outage;
 use crate::checks::sources::comparison::ComparisonOutcome;
 use crate::checks::sources::etcds::{PrimaryFact, StandbyFact};
-use crate::checks::verdict::{HistoryCheck, add_failover_findings};
 
 pub struct Readiness {
     /// Sorted by [`Check`].
@@ -87,11 +86,6 @@ impl Readiness {
         };
         let volume_pods = seen.volumes.pods.primary.into_result().unwrap_or_else(|_| VolumePods::unknown());
         Readiness { findings, report, base, facts, outage: None, volume_pods }
-    }
-
-    /// The findings, and every other reason why a failover would refuse because keys may be missing.
-    pub fn failover_findings(&self, history: &HistoryCheck) -> Vec<Finding> {
-        add_failover_findings(self.findings.clone(), &self.facts.compared, self.facts.contact_ms(), history)
     }
 
     /// Stores in a run the results that its final report needs.

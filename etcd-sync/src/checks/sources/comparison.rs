@@ -9,7 +9,7 @@ use common_kms::Encryption;
 use common_kube::ApiServer;
 use common_text::UnixMs;
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::Chunk;
 use etcd_sync_model::compare::check::CheckReport;
@@ -202,14 +202,16 @@ fn parse_comparison(document: &Value) -> Option<Comparison> {
     Some(Comparison {
         keys: number("keysCompared")?,
         revision: PrimaryRevision(document["primaryRevision"].as_i64()?),
+        standby_revision: StandbyRevision(document["standbyRevision"].as_i64()?),
         synchronizer: document["synchronizer"].as_bool()?,
         missed: number("missed")?,
         missed_keys: keys("localMissedKeys")?,
         too_large: None,
         surplus: number("surplus")?,
         surplus_keys: keys("localSurplusKeys")?,
+        mismatched: number("mismatched")?,
+        mismatched_keys: keys("mismatchedKeys")?,
         unproved: number("unproved")?,
         ended_ms: Some(UnixMs(number("endedMs")?)),
-        ..Comparison::default()
     })
 }

@@ -19,10 +19,11 @@ use etcd_sync_core::link::role::{Promotion, PromotionKind, Role};
 use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::hook_record::HookResult;
+use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::journal::{StartSummary, loss_report};
 use etcd_sync_model::promotion::{Despite, Risks};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_model::verdict::LastCheckSummary;
+use etcd_sync_pair::damage::{History, Scanner};
 use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links;
@@ -33,20 +34,22 @@ use self::flags::BeforeUninstallArgs;
 use self::plan::{Task, UninstallRefusal, WaitingState};
 use super::activate::{ensure_primary_is_gone, is_promoted_through};
 use crate::checks::liveness::{PrimaryProbe, share_sighting};
+use crate::checks::{ReadinessConfig, SwitchOptions, without_primary};
 use crate::output::guards::staying_text;
-use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, Refused, print, refuse};
 use crate::switch::plan::SwitchRefusal;
-use crate::switch::promotion::read_risks;
+use crate::switch::promotion::read_standby;
 use crate::switch::role::{BecomePrimary, PromotionRequest};
-use crate::switch::space;
 use crate::switch::start::{self, StartRequest};
 
 /// The time limit for reading the standby's etcd, which may be electing a leader.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The time limit for scanning the standby's history. Helm does not wait long for its hook.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Activates the waiting objects if this cluster takes over. Exit code 1 blocks the uninstallation.
 pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<CommandOutcome> {
@@ -175,28 +178,38 @@ async fn promote(
     waiting: &WaitingState,
     silent_for: Duration,
 ) -> Result<String> {
-    let config = operation.config;
+    let BecomePrimary { config, encryption, .. } = operation;
     let probe = PrimaryProbe::new(config, pair).await?;
     let (alive, position) = probe.watch(silent_for, Despite::Silence).await?;
     share_sighting(pair, alive.as_ref()).await;
-    waiting.decide(&Risks::of_primary(alive)).or_else(refuse)?;
-    space::check(space::estimate_promotion(pair, 0).await?.as_ref(), &Site::standby(config))?;
-    let (risks, account) = read_risks(config, pair, operation.encryption).await?;
-    let mut compared = String::new();
+    waiting.decide(&Risks::of_primary(alive), &[]).or_else(refuse)?;
+    let options = SwitchOptions {
+        config,
+        standby: Some(&pair.standby),
+        encryption,
+        readiness: &ReadinessConfig::default(),
+        dns: None,
+        is_emergency: true,
+        demotes_primary: false,
+    };
+    let preflight = Box::pin(without_primary(&options)).await?;
+    let mut scanner =
+        Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope: &config.scope, encryption });
+    let mut account = Account::at(position.loss);
+    let phase = position.checkpoint.phase;
+    let (risks, standby) =
+        Box::pin(read_standby(pair, phase, preflight, &mut scanner, SCAN_TIMEOUT, None, &mut account)).await;
+    // The hook repairs nothing.
+    let risks = Risks { missed: risks.missed + risks.repairable, repairable: 0, ..risks };
     let precondition = async |record: &ClusterSnapshot, checkpoint: &Checkpoint| {
-        if let Some(verdict) = record.current_verdict() {
-            let contact_ms = record.primary_contact.as_ref().map(|contact| contact.at_ms);
-            let report = &verdict.report();
-            compared = LastCheckSummary { report, ended_ms: verdict.ended_ms, contact_ms, advice: None }.headline();
-        }
         let open_run = record.open_run.as_ref().map(|run| printable(&run.value));
         let other =
             links::other_receiving_links(&pair.standby, &pair.keys).await?.into_iter().next().map(|(name, _)| name);
         waiting.ensure_alone(open_run, other).or_else(refuse)?;
         let alive = probe.recheck(&position.contacts, record, false).await;
-        waiting.decide(&Risks { alive, phase: checkpoint.phase, ..risks.clone() }).or_else(refuse)
+        waiting.decide(&Risks { alive, phase: checkpoint.phase, ..risks.clone() }, &standby.findings).or_else(refuse)
     };
     let request = PromotionRequest::new(PromotionKind::Failover, Promotion::BY_UNINSTALLATION);
     let message = operation.promote_or_fail(PromotionRequest { needs_silence: true, ..request }, precondition).await?;
-    Ok(format!("{}\n{compared}\n{message}", loss_report::text(&account)))
+    Ok(format!("{}\n{message}", loss_report::text(&account)))
 }

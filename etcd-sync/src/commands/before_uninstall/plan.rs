@@ -3,10 +3,12 @@
 use common_text::count;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_model::promotion::{Alive, Consent, Objection, Risks, SERVES_NOTHING};
+use etcd_sync_model::findings::{self, Finding};
+use etcd_sync_model::promotion::{Alive, Consent, Risks, SERVES_NOTHING};
 use etcd_sync_model::status::GuardStatus;
 
 use crate::output::guards::holds::listed;
+use crate::switch::plan::decide::check_findings;
 
 /// The link's state, as recorded in the standby.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,11 +72,11 @@ pub enum UninstallRefusal {
     )]
     OpenRun { pending: String, run: String },
     #[error(
-        "{pending} for the promotion of this standby, which could lose data: {objection}. Nothing \
+        "{pending} for the promotion of this standby, which is not safe: {why}. Nothing \
          was changed. Run `etcd-sync failover`, which repairs what it can and shows the loss, then uninstall again. \
          Alternatively, {SKIP_HOOK_HINT}"
     )]
-    Unfit { pending: String, objection: Objection },
+    Unfit { pending: String, why: String },
     #[error(
         "this cluster is promoted, but no application starts until its webhooks have their backends. Fix the cause and \
          uninstall again, or first run `etcd-sync activate --start-without-webhooks`"
@@ -171,12 +173,15 @@ impl WaitingState {
     }
 
     /// Takes the failover's decision. Nobody can accept a risk during an uninstallation.
-    pub fn decide(&self, risks: &Risks) -> Result<(), UninstallRefusal> {
+    pub fn decide(&self, risks: &Risks, preflight: &[Finding]) -> Result<(), UninstallRefusal> {
         let pending = self.pending();
-        risks.decide(Consent::default()).map_err(|objection| match objection.alive().cloned() {
-            Some(alive) => UninstallRefusal::Alive { link: self.link.clone(), pending, alive },
-            None => UninstallRefusal::Unfit { pending, objection },
-        })
+        let objection = risks.decide(Consent::default()).err();
+        if let Some(alive) = risks.alive.clone() {
+            return Err(UninstallRefusal::Alive { link: self.link.clone(), pending, alive });
+        }
+        let failures = findings::refusal(preflight).filter(|_| check_findings(preflight, &[]).is_err());
+        let why = failures.or(objection.map(|objection| objection.to_string()));
+        why.map_or(Ok(()), |why| Err(UninstallRefusal::Unfit { pending, why }))
     }
 
     /// Refuses the promotion during an unfinished run, or while another link still receives from its primary.
@@ -229,7 +234,8 @@ mod tests {
         let guards = GuardStatus { holds: vec!["shop/operator".into()], ..GuardStatus::default() };
         let held = |phase| WaitingState { guards: guards.clone(), ..waiting(0, Role::Standby, phase) };
         assert_eq!(held(Some(Phase::Streaming)).task(), Task::Promote);
-        let text = held(Some(Phase::Streaming)).decide(&Risks::of_primary(Some(Alive::Etcd))).unwrap_err().to_string();
+        let text =
+            held(Some(Phase::Streaming)).decide(&Risks::of_primary(Some(Alive::Etcd)), &[]).unwrap_err().to_string();
         assert!(text.starts_with("1 controller (shop/operator) waits"), "{text}");
         assert_eq!(held(None).task(), Task::Nothing(SkipReason::FirstSync));
     }
@@ -237,10 +243,10 @@ mod tests {
     #[test]
     fn refusal_for_a_live_primary_lists_three_options() {
         let waiting = waiting(2, Role::Standby, Some(Phase::Streaming));
-        assert_eq!(waiting.decide(&Risks::of_primary(None)), Ok(()));
+        assert_eq!(waiting.decide(&Risks::of_primary(None), &[]), Ok(()));
         for alive in [Alive::Etcd, Alive::Receiving, Alive::Unknown("x".into()), Alive::Responding("x".into())] {
             let serves = alive.serves();
-            let text = waiting.decide(&Risks::of_primary(Some(alive))).unwrap_err().to_string();
+            let text = waiting.decide(&Risks::of_primary(Some(alive)), &[]).unwrap_err().to_string();
             for option in ["`etcd-sync switchover`", "`etcd-sync unlink prod`", "uninstall.activate=false"] {
                 assert!(text.contains(option), "{option}: {text}");
             }
@@ -253,12 +259,18 @@ mod tests {
     fn promotion_is_refused_with_a_possible_loss_an_unfinished_run_or_another_active_link() {
         let one = waiting(1, Role::Standby, Some(Phase::Streaming));
         assert_eq!(one.ensure_alone(None, None), Ok(()));
+        let failed = [Finding::fail(findings::Check::Encryption, "secrets are withheld", "add the key")];
         for (refused, expected) in [
+            (one.decide(&Risks::of_primary(None), &failed), "secrets are withheld. Add the key"),
+            (one.decide(&Risks { mismatched: 2, ..Risks::of_primary(None) }, &[]), "values that differ: 2"),
             (one.ensure_alone(Some("r1".into()), Some("other".into())), "run r1 is not finished"),
             (one.ensure_alone(None, Some("other".into())), "end the pair other"),
-            (one.decide(&Risks { phase: Phase::Resync, ..Risks::of_primary(None) }), "Run `etcd-sync failover`"),
-            (one.decide(&Risks { missed: 3, ..Risks::of_primary(None) }), "keys missed: 3"),
-            (one.decide(&Risks::of_standby(Phase::Streaming, None, None, true)), "not known whether keys are missed"),
+            (one.decide(&Risks { phase: Phase::Resync, ..Risks::of_primary(None) }, &[]), "Run `etcd-sync failover`"),
+            (one.decide(&Risks { missed: 3, ..Risks::of_primary(None) }, &[]), "keys missed: 3"),
+            (
+                one.decide(&Risks::of_standby(Phase::Streaming, None, None, true), &[]),
+                "not known whether keys are missed",
+            ),
         ] {
             let text = refused.unwrap_err().to_string();
             assert!(text.starts_with("1 object (such as volumes and Jobs) waits") && text.contains(expected), "{text}");

@@ -92,7 +92,12 @@ pub struct FailoverFlags {
 impl FailoverFlags {
     pub fn consent(&self) -> Consent {
         let despite = Despite::of_phrase(self.despite_live_primary.as_deref());
-        Consent { despite, unchecked: self.accept_unchecked, missed: self.accept_missing }
+        Consent {
+            despite,
+            unchecked: self.accept_unchecked,
+            missed: self.accept_missing,
+            mismatched: self.accept_mismatched,
+        }
     }
 }
 

@@ -13,9 +13,9 @@ use crate::output::site::Site;
 use crate::output::text::paragraph;
 use crate::output::{Answers, Stop, palette};
 use crate::switch::plan::promotion::{Unaccepted, obtain_consent};
-use crate::switch::plan::{MissingKeys, SwitchRefusal, WorkloadReachability, decide};
+use crate::switch::plan::{SwitchRefusal, WorkloadReachability, decide};
+use crate::switch::promotion::StandbyFacts;
 use crate::switch::running_writers::WritersRefusal;
-use crate::switch::steps::RepairStep;
 use crate::switch::{SwitchReport, space};
 
 /// The maximum number of damaged keys that are listed.
@@ -27,23 +27,11 @@ pub struct FailoverFacts {
     pub risks: Option<Risks>,
     /// `None` if the primary or the phase rules the failover out, or if a rewind has already stopped replication.
     pub standby: Option<StandbyFacts>,
+    /// `None` unless the primary is expected to be down.
+    pub workloads: Option<WorkloadReachability>,
     pub rewind: Option<RewindFacts>,
     /// The space that the writes need, unless it is negligible.
     pub space: Option<space::SpaceEstimate>,
-}
-
-pub struct StandbyFacts {
-    pub findings: Vec<Finding>,
-    /// The number of values that differ.
-    pub mismatched: Option<u64>,
-    /// `None` unless the primary is expected to be down.
-    pub workloads: Option<WorkloadReachability>,
-    pub missing: MissingKeys,
-    pub repair: RepairStep,
-    /// The keys that other clients edited. They stay.
-    pub edited: Vec<Damaged>,
-    /// The reason why the standby's history could not be read.
-    pub history_error: Option<String>,
 }
 
 pub struct RewindFacts {
@@ -89,7 +77,7 @@ impl<'a> FailoverRules<'a> {
         let account = report.run.account();
         // The loss is known only if the primary is down, so that question comes first.
         let first = match facts.standby {
-            Some(_) => Risks { unchecked: None, missed: 0, ..risks.clone() },
+            Some(_) => Risks { unchecked: None, missed: 0, mismatched: 0, ..risks.clone() },
             None => risks.clone(),
         };
         let explain = |objection: &Objection| match objection {
@@ -104,7 +92,7 @@ impl<'a> FailoverRules<'a> {
 
         let Some(standby) = &facts.standby else { return Ok(()) };
         let mut checks = self.checks.to_vec();
-        if standby.mismatched.is_some() && standby.mismatched == self.flags.accept_mismatched {
+        if self.flags.accept_mismatched == Some(risks.mismatched) {
             checks.push(Check::Values.name().to_owned());
         }
         text.extend(
@@ -114,9 +102,10 @@ impl<'a> FailoverRules<'a> {
                 .map(|error| paragraph(&format!("NOT KNOWN: other clients may have changed this standby ({error})."))),
         );
         text.push(loss_report::brief(facts.rewind.as_ref().map_or(&account, |rewind| &rewind.loss_before)));
+        text.extend(facts.workloads.map(|workloads| paragraph(&workloads.text(palette()))));
         text.push(standby.text(&checks));
         self.accept_loss(risks, standby, consent, answers, report, text)?;
-        decide::check_failover_findings(&standby.findings, &checks).or_else(Stop::refuse)?;
+        decide::check_findings(&standby.findings, self.checks).or_else(Stop::refuse)?;
         report.run.accepted.checks = self.checks.to_vec();
         report.run.plan_repair(risks.repairable);
 
@@ -144,7 +133,7 @@ impl<'a> FailoverRules<'a> {
             |objection: &Objection| matches!(objection, Objection::Missed(_) | Objection::OtherNumber { .. });
         let missing = format!("\n{}\n", standby.missing.text(palette()));
         if let Err(Objection::Missed(missed)) = risks.decide(consent)
-            && self.checks.iter().any(|name| name == Check::Comparison.name())
+            && Check::Comparison.is_in(self.checks)
         {
             text.push(missing);
             report.stop_for(standby.missing.clone());
@@ -175,8 +164,7 @@ impl<'a> FailoverRules<'a> {
 
 impl StandbyFacts {
     fn text(&self, accepted: &[String]) -> String {
-        let mut text = self.workloads.map(|workloads| paragraph(&workloads.text(palette()))).unwrap_or_default();
-        text += &readiness_text(Command::Failover, &self.findings, accepted, palette());
+        let mut text = readiness_text(Command::Failover, &self.findings, accepted, palette());
         for (damaged, remedy) in [
             (&self.repair.lost, "The failover repairs them from the standby's own history."),
             (&self.edited, "Run `etcd-sync repair` to recover them from the standby's own history."),

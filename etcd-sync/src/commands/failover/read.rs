@@ -6,28 +6,24 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_model::damage::Damaged;
 use etcd_sync_model::findings::Purpose;
-use etcd_sync_model::findings::comparison::{Compared, LastComparison};
 use etcd_sync_model::journal::account::{Account, Cause};
 use etcd_sync_model::journal::{RewindTarget, Run};
 use etcd_sync_model::promotion::{Alive, Consent, Despite, Risks, UncheckedReason};
-use etcd_sync_pair::damage::{DamageScan, Scanner};
+use etcd_sync_pair::damage::Scanner;
 use etcd_sync_pair::record::links::links;
 use etcd_sync_undo_log::Moment;
 use futures_util::TryStreamExt;
 
 use super::flags::{FailoverFlags, RewindFlags};
-use super::plan::{FailoverFacts, StandbyFacts};
+use super::plan::FailoverFacts;
 use crate::checks::Readiness;
 use crate::checks::liveness::PrimaryProbe;
 use crate::checks::liveness::position::{self, FinalPosition};
-use crate::checks::verdict::HistoryCheck;
-use crate::switch::account::{add_preflight, add_repairs, link_state};
 use crate::switch::partition::probe_workloads;
-use crate::switch::plan::{MissingKeys, WorkloadReachability};
+use crate::switch::plan::WorkloadReachability;
 use crate::switch::preflight::{run_preflight, run_preflight_without_primary};
-use crate::switch::steps::RepairStep;
+use crate::switch::promotion::read_standby;
 use crate::switch::{Context, facts};
 
 /// A preflight that began longer ago is repeated.
@@ -88,7 +84,7 @@ impl Failover<'_> {
         if alive.as_ref().is_some_and(Alive::serves) {
             account.add(Cause::LivePrimary);
         }
-        run.set_account(account);
+        run.set_account(account.clone());
         let known = Risks { phase: checkpoint.phase, ..Risks::of_primary(alive) };
         if known.decide(self.widest_consent()).is_err() {
             let risks = Risks { unchecked: Some(UncheckedReason::NoComparison), ..known };
@@ -101,9 +97,20 @@ impl Failover<'_> {
             _ => run_preflight(self.context, Purpose::Failover).await?,
         };
         run.leased_keys = self.last_leased_keys().await?;
-        let (risks, standby) = self.read_standby(known, preflight, run, scanner, rewound).await?;
-        let standby = StandbyFacts { workloads, ..standby };
-        Ok(FailoverFacts { risks: Some(risks), standby: Some(standby), ..FailoverFacts::default() })
+        preflight.record_in(run);
+        let pair = &self.context.pair;
+        let settled = rewound.map(|rewound| rewound.settled_keys);
+        let (risks, mut standby) =
+            read_standby(pair, known.phase, preflight, scanner, Duration::MAX, settled, &mut account).await;
+        run.set_account(account);
+        // The search reads the whole standby, so it runs only if the keys are not accepted yet.
+        let only_keys = Risks { unchecked: None, mismatched: 0, ..risks.clone() };
+        if only_keys.decide(self.flags.consent()).is_err() {
+            let missing = &mut standby.missing;
+            (missing.doomed, missing.unreadable) = facts::find_orphans(self.context, &standby.repair.lost).await?;
+        }
+        let risks = Risks { alive: known.alive, ..risks };
+        Ok(FailoverFacts { risks: Some(risks), standby: Some(standby), workloads, ..FailoverFacts::default() })
     }
 
     /// Watches the primary until it is known to be down, and probes the workload clusters meanwhile.
@@ -126,62 +133,6 @@ impl Failover<'_> {
         let consent = self.flags.consent();
         let answered = if self.context.procedure.confirm.yes { Despite::Silence } else { Despite::Responding };
         Consent { despite: consent.despite.max(answered), ..consent }
-    }
-
-    /// Adds the standby's history and ledgers to the `known` risks, and completes the run's account.
-    async fn read_standby(
-        &self,
-        known: Risks,
-        mut preflight: Readiness,
-        run: &mut Run,
-        scanner: &mut Scanner<'_>,
-        rewound: Option<Rewound<'_>>,
-    ) -> Result<(Risks, StandbyFacts)> {
-        let settled = rewound.map(|rewound| rewound.settled_keys.clone()).unwrap_or_default();
-        let mut account = run.account();
-        let mut state = link_state(&self.context.pair, &self.context.config.link, &mut account).await;
-        // Scan the history last, because etcd blocks the standby's writes while it loads the history.
-        let (mut history, history_error) = match scanner.scan().await {
-            Ok(history) => (history, None),
-            Err(error) => (DamageScan::UNKNOWN, Some(format!("{error:#}"))),
-        };
-        history.damaged.retain(|one| !settled.contains(&one.name()));
-        add_repairs(&mut state.ledgers, scanner);
-        // A rewind drops the primary's later changes on purpose, so the keys that they would delete are no loss.
-        if let Some(request) = state.approval_request.as_mut().filter(|_| rewound.is_some()) {
-            request.losses = None;
-        }
-
-        let repaired = history.lost_keys();
-        preflight.record_in(run);
-        preflight.findings = preflight.failover_findings(&HistoryCheck::of(&history));
-        if let Compared::Now(last) | Compared::Failed { last: LastComparison::Available(last), .. } =
-            &mut preflight.facts.compared
-        {
-            *last = last.after_recovery(&repaired, &settled);
-        }
-        let comparison = preflight.facts.compared.newest();
-        let risks = Risks {
-            alive: known.alive,
-            repairable: repaired.len() as u64,
-            ..Risks::of_standby(known.phase, comparison, preflight.facts.contact_ms(), history.is_complete)
-        };
-        account.add_history(&history.damaged, history.is_complete);
-        add_preflight(&mut account, &state, &preflight);
-        account.remove_differences(&repaired);
-        account.remove_differences(&settled);
-        run.set_account(account);
-
-        let (lost, edited): (Vec<Damaged>, Vec<Damaged>) = history.damaged.into_iter().partition(Damaged::is_lost);
-        let mut missing = MissingKeys::of(comparison);
-        // The search reads the whole standby, so it runs only if the keys are not accepted yet.
-        if risks.decide(Consent { despite: Despite::Serving, unchecked: true, ..self.flags.consent() }).is_err() {
-            (missing.doomed, missing.unreadable) = facts::find_orphans(self.context, &lost).await?;
-        }
-        let mismatched = comparison.map(|comparison| comparison.mismatched);
-        let findings = preflight.findings;
-        let repair = RepairStep { lost, settled };
-        Ok((risks, StandbyFacts { findings, mismatched, workloads: None, missing, repair, edited, history_error }))
     }
 
     /// Runs the preflight while the primary is probed, if the leader has already seen it down for long enough. The probe

@@ -25,7 +25,6 @@ use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, pa
 use crate::switch::account::{add_preflight, link_state};
 use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
-use crate::switch::plan::decide;
 use crate::switch::preflight::run_switchover_preflight;
 use crate::switch::role::ending_pods;
 use crate::switch::steps::{self, SwitchKind, SwitchSteps};
@@ -118,10 +117,11 @@ impl Switchover<'_> {
             Box::pin(run_switchover_preflight(context, flags.writers.mark_primary_demoted))
         );
         let preflight = preflight?;
+        let compared = preflight.facts.compared.newest();
         let mut facts = SwitchoverFacts {
             findings: preflight.findings.clone(),
             preflight: preflight.json(),
-            accepts_values: decide::accepts_mismatched(&preflight.facts.compared, flags.accept_mismatched),
+            accepts_values: compared.is_some_and(|compared| flags.accept_mismatched == Some(compared.mismatched)),
             stopped_links: preflight.facts.filtered.iter().flat_map(FilteredFact::stopped_links).collect(),
             ..SwitchoverFacts::default()
         };

@@ -3,7 +3,6 @@
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::findings::comparison::Compared;
 use etcd_sync_model::findings::{Check, Finding, Level};
 use etcd_sync_model::journal::{Details, StepOutcome};
 
@@ -26,13 +25,13 @@ pub fn check_drained(checkpoint: &Checkpoint, compared: PrimaryRevision) -> Resu
     if drained { Ok(()) } else { Err(SwitchRefusal::ResyncStarted) }
 }
 
-/// Refuses the run if a check failed that `accepted` does not name. Missed keys need their own flag.
+/// Refuses the run if a check failed that `accepted` does not name. Missed keys and different values have their own flags.
 pub fn check_findings(findings: &[Finding], accepted: &[String]) -> Result<(), SwitchRefusal> {
     if let Some(unknown) = accepted.iter().find(|name| Check::ALL.iter().all(|check| check.name() != *name)) {
         let known: Vec<&str> = Check::ALL.iter().map(|check| check.name()).collect();
         return Err(SwitchRefusal::UnknownCheck { name: unknown.clone(), known: known.join(", ") });
     }
-    let failed = findings.iter().filter(|finding| finding.level == Level::Fail && finding.check != Check::Comparison);
+    let failed = findings.iter().filter(|finding| finding.level == Level::Fail && !is_compared(finding));
     let mut failed: Vec<&'static str> = failed.map(|finding| finding.check.name()).collect();
     // `--accept` cannot override the check `role`, which reports a wrong role or history.
     failed.retain(|name| *name == Check::Role.name() || !accepted.iter().any(|accepted| accepted == name));
@@ -40,28 +39,14 @@ pub fn check_findings(findings: &[Finding], accepted: &[String]) -> Result<(), S
     if failed.is_empty() { Ok(()) } else { Err(SwitchRefusal::Preflight { failed }) }
 }
 
-/// Whether `accepted`, the number given with `--accept-mismatched`, is the number of values that differ.
-pub fn accepts_mismatched(compared: &Compared, accepted: Option<u64>) -> bool {
-    compared.newest().is_some_and(|comparison| accepted == Some(comparison.mismatched))
-}
-
-/// Like [`check_findings`]. If values differ, the refusal quotes that finding, because its text tells the operator
-/// about `--accept-mismatched`.
-pub fn check_failover_findings(findings: &[Finding], accepted: &[String]) -> Result<(), SwitchRefusal> {
-    let values = findings.iter().find(|finding| finding.check == Check::Values && finding.level == Level::Fail);
-    match (check_findings(findings, accepted), values) {
-        (Err(SwitchRefusal::Preflight { failed }), Some(finding)) if failed.contains(&Check::Values.name()) => {
-            Err(SwitchRefusal::Comparison { finding: finding.text() })
-        }
-        (decision, _) => decision,
-    }
+fn is_compared(finding: &Finding) -> bool {
+    matches!(finding.check, Check::Comparison | Check::Values)
 }
 
 /// Like [`check_findings`], but also refuses missing keys and different values. The caller removes the findings that
 /// `--accept-mismatched` covers.
 pub fn check_switchover_findings(findings: &[Finding], accepted: &[String]) -> Result<(), SwitchRefusal> {
-    let is_compared = |finding: &&Finding| matches!(finding.check, Check::Comparison | Check::Values);
-    if let Some(finding) = findings.iter().filter(is_compared).find(|finding| finding.level == Level::Fail) {
+    if let Some(finding) = findings.iter().find(|finding| finding.level == Level::Fail && is_compared(finding)) {
         return Err(SwitchRefusal::Comparison { finding: finding.text() });
     }
     check_findings(findings, accepted)

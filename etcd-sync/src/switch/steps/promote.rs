@@ -20,6 +20,7 @@ use crate::output::site::Site;
 use crate::switch::Context;
 use crate::switch::account::{add_live_revision, ledgers};
 use crate::switch::journal::Journal;
+use crate::switch::plan::promotion::Unaccepted;
 use crate::switch::plan::{SwitchRefusal, decide};
 use crate::switch::role::{PromotionRequest, existing_promotion_outcome};
 
@@ -102,7 +103,7 @@ pub async fn promote_for_failover(
                 let risks = Risks { phase: checkpoint.phase, ..Risks::of_primary(None) };
                 if let Err(objection) = risks.decide(Consent { unchecked: accepted.unchecked, ..Consent::default() }) {
                     return refuse(SwitchRefusal::Risk {
-                        risk: objection.into(),
+                        risk: Unaccepted { objection, declined: None },
                         primary: Site::primary(context.config),
                     });
                 }

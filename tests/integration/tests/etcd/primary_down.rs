@@ -112,6 +112,23 @@ async fn the_hook_promotes_no_standby_that_may_lack_keys() -> Result<()> {
 }
 
 #[tokio::test]
+async fn invalid_pauses_count_as_pauses_and_stop_the_hook_like_a_failover() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    let Link { primary, standby, keys, .. } = &fixture.link;
+    primary.kill_all()?;
+    standby.put(&keys.condition, "invalid").await?;
+    standby.put(&keys.paused_kinds, "invalid").await?;
+    let status: Value = serde_json::from_str(&fixture.run_mistyped(&["status", "-o=json"]).await?.stdout)?;
+    ensure!(status["paused"]["reason"] == "unknown", "{status:#}");
+    for command in [HOOK, FAILOVER] {
+        let refused = fixture.run_mistyped(command).await?;
+        ensure!(refused.code == Some(1) && refused.contains_text("this list is not valid"), "{refused:?}");
+        ensure!(!fixture.is_promoted().await?, "{refused:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_primary_that_returns_within_the_waiting_time_is_not_replaced() -> Result<()> {
     let fixture = Fixture::start().await?;
     for command in [HOOK, FAILOVER] {

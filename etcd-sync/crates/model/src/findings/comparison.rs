@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use common_text::UnixMs;
-use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 
 use crate::compare::check::CheckReport;
 
@@ -34,6 +34,7 @@ pub struct Comparison {
     pub keys: u64,
     /// The primary's revision at which the keys were compared.
     pub revision: PrimaryRevision,
+    pub standby_revision: StandbyRevision,
     /// A synchronizer was running.
     pub synchronizer: bool,
     /// The number of keys that only the primary has.
@@ -64,6 +65,7 @@ impl Comparison {
         Comparison {
             keys: report.compared,
             revision: report.at.primary_revision,
+            standby_revision: report.at.standby_revision,
             synchronizer: report.at.synchronizer,
             missed: report.missed.count,
             missed_keys: keys(&report.missed),
@@ -79,20 +81,20 @@ impl Comparison {
         }
     }
 
-    /// Removes the keys in `arrived`, which the standby has received since the comparison, from the missing keys.
+    /// Removes the keys in `arrived`, which the standby has received since the comparison, from the differences.
     /// `applied` is the primary's revision in the standby's checkpoint.
     ///
     /// If the checkpoint has reached the compared revision and most listed keys have arrived, the unlisted ones count
-    /// as unverified instead of missing.
+    /// as unexamined.
     pub fn remove_arrived(&mut self, arrived: &HashSet<String>, applied: PrimaryRevision) {
-        let unnamed = self.missed.saturating_sub(self.missed_keys.len() as u64);
-        self.missed_keys.retain(|key| !arrived.contains(key));
         self.too_large.take_if(|(key, _)| arrived.contains(key));
-        self.missed = self.missed_keys.len() as u64;
-        if applied >= self.revision && arrived.len() > self.missed_keys.len() {
-            self.unproved += unnamed;
-        } else {
-            self.missed += unnamed;
+        let lists = [(&mut self.missed, &mut self.missed_keys), (&mut self.mismatched, &mut self.mismatched_keys)];
+        for (count, keys) in lists {
+            let unlisted = count.saturating_sub(keys.len() as u64);
+            let resolved = keys.extract_if(.., |key| arrived.contains(key)).count();
+            let unexamined = if applied >= self.revision && resolved > keys.len() { unlisted } else { 0 };
+            *count = keys.len() as u64 + unlisted - unexamined;
+            self.unproved += unexamined;
         }
     }
 }

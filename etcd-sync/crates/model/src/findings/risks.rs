@@ -23,7 +23,8 @@ impl Risks {
             Some(known) if known.ended_ms.is_some_and(|at| is_old(at, contact_ms)) => Some(UncheckedReason::TooOld),
             Some(_) => (!is_history_complete).then_some(UncheckedReason::HistoryIncomplete),
         };
-        Risks { alive: None, phase, unchecked, missed: comparison.map_or(0, |known| known.missed), repairable: 0 }
+        let (missed, mismatched) = comparison.map_or((0, 0), |known| (known.missed, known.mismatched));
+        Risks { alive: None, phase, unchecked, missed, repairable: 0, mismatched }
     }
 }
 
@@ -57,6 +58,8 @@ impl Comparison {
         let uncertain = unlisted.min(repaired.len().saturating_sub(listed_repairs) as u64);
         after.missed = after.missed_keys.len() as u64 + unlisted - uncertain;
         after.unproved += uncertain;
+        let rewritten = after.mismatched_keys.extract_if(.., |key| repaired.contains(key) || settled.contains(key));
+        after.mismatched = self.mismatched.saturating_sub(rewritten.count() as u64);
         after
     }
 }
@@ -79,6 +82,19 @@ mod tests {
         ] {
             let risks = Risks::of_standby(Phase::Streaming, comparison.as_ref(), contact_ms, is_complete);
             assert_eq!(risks.unchecked, expected, "{comparison:?} {contact_ms:?}");
+        }
+    }
+
+    #[test]
+    fn values_that_were_or_will_be_rewritten_no_longer_differ() {
+        let set = |keys: &str| keys.chars().map(String::from).collect::<HashSet<_>>();
+        let mismatched_keys = vec!["a".into(), "b".into(), "c".into()];
+        let before = Comparison { mismatched: 5, mismatched_keys, ..Comparison::default() };
+        assert_eq!(before.after_recovery(&set("ax"), &set("b")).mismatched, 3);
+        for (arrived, expected) in [("", (5, 0)), ("a", (4, 0)), ("ab", (1, 2))] {
+            let mut after = before.clone();
+            after.remove_arrived(&set(arrived), before.revision);
+            assert_eq!((after.mismatched, after.unproved), expected, "{arrived}");
         }
     }
 

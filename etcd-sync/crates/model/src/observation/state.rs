@@ -138,8 +138,8 @@ fn last_check(record: &ClusterSnapshot) -> LastCheck {
     match Risks::of_standby(checkpoint.phase, Some(&verdict.comparison()), contact_ms, true).decide(Consent::default())
     {
         Err(Objection::Missed(_)) => LastCheck::KeysMissing,
+        Err(Objection::Mismatched(_)) => LastCheck::ValuesDiffer,
         Err(_) => LastCheck::Unusable,
-        Ok(()) if verdict.mismatched.count > 0 => LastCheck::ValuesDiffer,
         Ok(()) => LastCheck::Complete,
     }
 }

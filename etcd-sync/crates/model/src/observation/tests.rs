@@ -178,7 +178,7 @@ fn pair_is_protected_only_if_a_failover_needs_no_flag() {
             let observed = Observation { now_ms, ..observation(self::cluster("a", ""), cluster) };
             let failover = Risks::of_standby(phase, comparison.as_ref(), Some(now_ms), true).decide(Consent::default());
             let is_protected = advise(&observed.state()).is_protected;
-            assert_eq!(is_protected, failover.is_ok() && mismatched == 0, "{phase:?} {case:05b}: {failover:?}");
+            assert_eq!(is_protected, failover.is_ok(), "{phase:?} {case:05b}: {failover:?}");
             protected += u32::from(is_protected);
         }
     }

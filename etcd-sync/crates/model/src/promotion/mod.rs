@@ -23,6 +23,8 @@ pub struct Risks {
     pub missed: u64,
     /// The number of further missed keys, which the plan repairs from the standby's history.
     pub repairable: u64,
+    /// The number of values that are known to differ from the primary's.
+    pub mismatched: u64,
 }
 
 /// The risks that the operator accepts, by a flag or at a prompt. The default accepts none.
@@ -32,6 +34,8 @@ pub struct Consent {
     pub unchecked: bool,
     /// The exact number of missed keys.
     pub missed: Option<u64>,
+    /// The exact number of values that differ.
+    pub mismatched: Option<u64>,
 }
 
 /// The state of the primary that the operator accepts. Each includes the ones before it.
@@ -65,12 +69,14 @@ pub enum Objection {
     Missed(u64),
     #[error("keys missed: {missed}, but --accept-missing is {accepted}")]
     OtherNumber { missed: u64, accepted: u64 },
+    #[error("values that differ: {0}")]
+    Mismatched(u64),
 }
 
 impl Risks {
     /// The risks of a cluster that needs no data from the primary, or whose data is already decided on.
     pub fn of_primary(alive: Option<Alive>) -> Risks {
-        Risks { alive, phase: Phase::Streaming, unchecked: None, missed: 0, repairable: 0 }
+        Risks { alive, phase: Phase::Streaming, unchecked: None, missed: 0, repairable: 0, mismatched: 0 }
     }
 
     /// Allows the promotion only if `consent` covers every risk.
@@ -91,7 +97,9 @@ impl Risks {
             Some(accepted) if accepted == self.missed => Ok(()),
             Some(accepted) => Err(Objection::OtherNumber { missed: self.missed, accepted }),
             None => Err(Objection::Missed(self.missed)),
-        }
+        }?;
+        let accepts_values = self.mismatched == 0 || consent.mismatched == Some(self.mismatched);
+        if accepts_values { Ok(()) } else { Err(Objection::Mismatched(self.mismatched)) }
     }
 
     /// Whether the accepted number includes the repairable keys, so that the promotion goes on if their repair fails.

@@ -18,7 +18,14 @@ fn all_risks() -> Vec<Risks> {
         for phase in [Phase::FirstSync, Phase::Resync, Phase::Streaming] {
             for unchecked in &reasons {
                 for (missed, repairable) in [(0, 0), (0, 2), (1, 0), (1, 2)] {
-                    all.push(Risks { alive: alive.clone(), phase, unchecked: unchecked.clone(), missed, repairable });
+                    all.extend([0, 1].map(|mismatched| Risks {
+                        alive: alive.clone(),
+                        phase,
+                        unchecked: unchecked.clone(),
+                        missed,
+                        repairable,
+                        mismatched,
+                    }));
                 }
             }
         }
@@ -31,7 +38,13 @@ fn all_consents() -> Vec<Consent> {
     for phrase in [None, Some("yes"), Some(SERVES_NOTHING), Some(LOSE_ITS_WRITES)] {
         for unchecked in [false, true] {
             for missed in [None, Some(1), Some(2), Some(3), Some(4)] {
-                all.push(Consent { despite: Despite::of_phrase(phrase), unchecked, missed });
+                let despite = Despite::of_phrase(phrase);
+                all.extend([None, Some(1), Some(2)].map(|mismatched| Consent {
+                    despite,
+                    unchecked,
+                    missed,
+                    mismatched,
+                }));
             }
         }
     }
@@ -63,6 +76,7 @@ fn no_promotion_has_a_loss_that_nobody_accepted() {
         assert!(consent.unchecked || (risks.phase == Phase::Streaming && risks.unchecked.is_none()), "{case}");
         let at_stake = risks.missed + if risks.may_lose_repairable(consent) { risks.repairable } else { 0 };
         assert!(at_stake == 0 || consent.missed == Some(at_stake), "{case}");
+        assert!(risks.mismatched == 0 || consent.mismatched == Some(risks.mismatched), "{case}");
     }
 }
 

@@ -12,10 +12,11 @@ use futures_util::TryStreamExt;
 
 use crate::record::snapshot::{RecordError, read_checkpoint};
 
-/// Removes keys from the comparison's missing list if they have since been replicated or repaired.
+/// Removes the missed keys that have since been replicated or repaired, and the values that have been written again.
 pub async fn remove_arrived(standby: &Etcd, keys: &StateKeys, comparison: &mut Comparison) -> Result<(), RecordError> {
-    let missed: Vec<Bytes> = comparison.missed_keys.iter().filter_map(|key| from_printable(key)).collect();
-    if missed.is_empty() {
+    let listed = comparison.missed_keys.iter().chain(&comparison.mismatched_keys);
+    let listed: Vec<Bytes> = listed.filter_map(|key| from_printable(key)).collect();
+    if listed.is_empty() {
         return Ok(());
     }
     let recorded = read_checkpoint(standby, keys).await?;
@@ -25,19 +26,24 @@ pub async fn remove_arrived(standby: &Etcd, keys: &StateKeys, comparison: &mut C
     }
     let related_keys =
         |key: &Bytes| [key.clone(), keys.waiting_entry(key), keys.local_entry(key), keys.edited_entry(key)];
-    let requests = missed.iter().flat_map(related_keys).map(|key| ReadRange::single(key, true, 0)).collect();
+    let requests = listed.iter().flat_map(related_keys).map(|key| ReadRange::single(key, true, 0)).collect();
     let found: Vec<Option<KeyValue>> =
         standby.read_many(requests).map_ok(|mut page| page.kvs.pop()).try_collect().await?;
     let mut arrived = HashSet::new();
-    for (key, [live, waiting, local, edited]) in missed.iter().zip(found.as_chunks::<4>().0) {
+    for (key, [live, waiting, local, edited]) in listed.iter().zip(found.as_chunks::<4>().0) {
         // Ignore a same-name object that a client created. A repaired key has the same revision as its ledger entry.
         let is_copy = |live: &KeyValue| {
             (local.is_none() && live.create_revision <= recorded.mod_revision())
                 || edited.as_ref().is_some_and(|entry| entry.mod_revision == live.mod_revision)
         };
-        if waiting.is_some() || live.as_ref().is_some_and(is_copy) {
-            arrived.insert(printable(key));
-        }
+        let name = printable(key);
+        let has_arrived = if comparison.mismatched_keys.contains(&name) {
+            let written = live.iter().chain(waiting).map(|kv| kv.mod_revision).max();
+            written.is_none_or(|revision| revision > comparison.standby_revision.get())
+        } else {
+            waiting.is_some() || live.as_ref().is_some_and(is_copy)
+        };
+        arrived.extend(has_arrived.then_some(name));
     }
     comparison.remove_arrived(&arrived, checkpoint.applied());
     Ok(())

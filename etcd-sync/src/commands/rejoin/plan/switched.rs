@@ -83,8 +83,12 @@ impl RejoinFacts {
             confirm_switch(switched, answers, text)?;
         }
         // The old primary serves. The confirmed switch accepts that, and the plan saves its later writes.
-        let consent =
-            Consent { despite: Despite::Serving, unchecked: args.accept_unchecked, missed: args.accept_missing };
+        let consent = Consent {
+            despite: Despite::Serving,
+            unchecked: args.accept_unchecked,
+            missed: args.accept_missing,
+            mismatched: None,
+        };
         let keys = self.last_check.iter().flat_map(|check| &check.missed_keys).take(MISSED_SHOWN);
         let listed = String::from_iter(keys.map(|key| format!("Missed at the last check: {key}\n")));
         match obtain_consent(&risks, consent, answers, text, |_| listed.clone())? {

@@ -26,12 +26,14 @@ pub fn obtain_consent(
 ) -> Result<Result<Consent, Unaccepted>, Stop> {
     while let Err(objection) = risks.decide(consent) {
         text.push(explain(&objection));
-        let Some((question, granted)) = question(&objection, consent) else { return Ok(Err(objection.into())) };
+        let Some((question, granted)) = question(&objection, consent) else {
+            return Ok(Err(Unaccepted { objection, declined: None }));
+        };
         match answers.to(question)? {
             Answer::Yes => {}
             Answer::DryRun if let Some(notice) = dry_run_notice(&objection) => text.push(paragraph(&notice)),
             Answer::No(why) => return Ok(Err(Unaccepted { objection, declined: Some(why.clone()) })),
-            Answer::DryRun | Answer::Unattended => return Ok(Err(objection.into())),
+            Answer::DryRun | Answer::Unattended => return Ok(Err(Unaccepted { objection, declined: None })),
         }
         consent = granted;
     }
@@ -57,6 +59,11 @@ fn question(objection: &Objection, consent: Consent) -> Option<(Question, Consen
             missed.to_string(),
             Consent { missed: Some(*missed), ..consent },
         ),
+        Objection::Mismatched(values) => (
+            format!("Type the number of values that differ ({values}) to KEEP the standby's, or Enter to stop: "),
+            values.to_string(),
+            Consent { mismatched: Some(*values), ..consent },
+        ),
         Objection::Serving(_) | Objection::FirstSync | Objection::Resync | Objection::OtherNumber { .. } => {
             return None;
         }
@@ -78,12 +85,6 @@ fn dry_run_notice(objection: &Objection) -> Option<String> {
     }
 }
 
-impl From<Objection> for Unaccepted {
-    fn from(objection: Objection) -> Unaccepted {
-        Unaccepted { objection, declined: None }
-    }
-}
-
 impl Unaccepted {
     /// The refusal of a failover, with its remedy.
     pub fn text(&self, primary: &Site) -> String {
@@ -102,6 +103,7 @@ impl Unaccepted {
             }
             (Objection::Resync, _) => ". If you have no other option, pass --accept-unchecked".into(),
             (Objection::Unchecked(_), _) => ". To continue anyway, pass --accept-unchecked".into(),
+            (Objection::Mismatched(values), _) => format!(". To keep the standby's, pass --accept-mismatched {values}"),
             (Objection::Missed(_) | Objection::OtherNumber { .. }, _) => String::new(),
         };
         format!("{}{remedy}", self.objection)

@@ -188,3 +188,23 @@ async fn failover_names_no_difference_that_replication_resolved_after_the_last_c
     ensure!(report["account"]["entries"] == json!([]), "{report:#}");
     Ok(())
 }
+
+#[tokio::test]
+async fn values_that_differed_at_the_last_check_need_a_flag_unless_they_were_rewritten() -> Result<()> {
+    let (link, daemon) = start_caught_up_link().await?;
+    let folder = tempfile::tempdir()?;
+    link.await_contact(WAIT_TIMEOUT).await?;
+    kill_leader(&link, &daemon).await?;
+    let keys = config_keys(2);
+    for key in &keys {
+        link.primary.put(key, "second").await?;
+    }
+    link.record_check_result(&[]).await?;
+    link.primary.kill_all()?;
+    link.standby.put(&keys[0], "second").await?;
+    let refused = run(&link, "failover", folder.path(), &["--yes"]).await?;
+    ensure!(refused.code == Some(1) && refused.contains_text("--accept-mismatched 1"), "{refused:?}");
+    let output = run(&link, "failover", folder.path(), &["--yes", "--accept-mismatched=1"]).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    Ok(())
+}

@@ -96,7 +96,8 @@ impl Account {
     pub fn add_last_comparison(&mut self, last: Option<&Comparison>, state: &LinkState) {
         let Some(last) = last else { return self.add(Cause::NotCompared) };
         self.add_differences(Cause::Missing, last.missed, last.missed_keys.clone());
-        self.add_counted(Cause::Unexamined, last.unproved + state.unexamined, []);
+        self.add_differences(Cause::Mismatched, last.mismatched, last.mismatched_keys.clone());
+        self.add_counted(Cause::Unexamined, last.unproved.max(state.unexamined), []);
         if let Some(ended_ms) = last.ended_ms {
             let contact = self.position.as_ref().and_then(|position| position.seen.as_ref());
             if is_old(ended_ms, contact.map(|contact| contact.at_ms)) {
