@@ -32,7 +32,11 @@ pub struct SwitchOptions<'a> {
     pub demotes_primary: bool,
 }
 
-impl SwitchOptions<'_> {
+impl<'a> SwitchOptions<'a> {
+    pub fn new(config: &'a Config, encryption: &'a Encryption, readiness: &'a ReadinessConfig) -> Self {
+        Self { config, standby: None, encryption, readiness, dns: None, is_emergency: false, demotes_primary: false }
+    }
+
     pub(crate) fn pair(&self) -> Result<Pair, Error> {
         let pair = Pair::new(self.config)?;
         Ok(Pair { standby: self.standby.cloned().unwrap_or(pair.standby), ..pair })

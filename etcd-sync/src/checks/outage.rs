@@ -2,7 +2,7 @@
 
 use common_text::style::{Palette, Tone};
 use common_text::wrap;
-use etcd_sync_model::findings::{Finding, Level};
+use etcd_sync_model::findings::{Finding, Level, check_names};
 use etcd_sync_model::journal::Command;
 use etcd_sync_model::promotion::Alive;
 use serde_json::{Value, json};
@@ -61,8 +61,7 @@ impl Outage {
         let relevant = self.findings.iter().filter(|finding| !finding.is_expected_in_failover).cloned();
         let (passed, open): (Vec<Finding>, Vec<Finding>) = relevant.partition(|finding| finding.level == Level::Pass);
         let is_clear = |finding: &&Finding| open.iter().all(|other| other.check != finding.check);
-        let mut names: Vec<&str> = passed.iter().filter(is_clear).map(|finding| finding.check.name()).collect();
-        names.dedup();
+        let names = check_names(passed.iter().filter(is_clear));
         let mut text = rows(&open, palette);
         if !names.is_empty() {
             text += &paragraph(&format!("Passed: {}.", names.join(", ")));

@@ -7,7 +7,7 @@ use common_text::{UnixMs, count};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_model::damage::DamageScan;
 use etcd_sync_model::findings::comparison::Compared;
-use etcd_sync_model::findings::{Check, Finding, Level, WarningId};
+use etcd_sync_model::findings::{Check, Finding, Level, WarningId, check_names};
 use etcd_sync_model::promotion::{Risks, UncheckedReason};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,9 +25,7 @@ impl Verdict {
     /// A failure of a check in `accepted` counts as a warning.
     pub fn of(findings: &[Finding], accepted: &[String]) -> Verdict {
         let relevant = || findings.iter().filter(|finding| !finding.is_expected_in_failover);
-        let failures = relevant().filter(|finding| effective_level(finding, accepted) == Level::Fail);
-        let mut failed: Vec<&str> = failures.map(|finding| finding.check.name()).collect();
-        failed.dedup();
+        let failed = check_names(relevant().filter(|finding| effective_level(finding, accepted) == Level::Fail));
         if !failed.is_empty() {
             Verdict::NotReady(failed)
         } else if relevant().any(lacks_api_server) {

@@ -5,7 +5,7 @@ use anyhow::Result;
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::{
     Answer, Answers, CommandOutcome, CommandReport, Confirmation, Decision, Ending, Next, OnRefusal, Question, Stop,
-    confirm as ask, show,
+    show,
 };
 
 /// The parts of one command. [`perform`] calls them, and does all the printing and prompting that precedes the changes.
@@ -85,7 +85,7 @@ async fn decide_and_execute<C: Operation>(
             Ok(_) if confirm.dry_run => return command.outcome_of_plan(plan),
             // If the second reading has changed the question, the operator is asked again.
             Ok(Next::Confirm(question)) if confirmed.as_ref().is_none_or(|last| *last != question && !confirm.yes) => {
-                confirm.ask_question(&question)?.or_refuse()?;
+                confirm.require(&question)?;
                 confirmed = Some(question);
                 Box::pin(command.read_again(&mut facts)).await?;
             }
@@ -101,7 +101,7 @@ fn ask_about_risk(question: &Question, confirm: ConfirmArgs) -> Result<Answer> {
     if confirm.dry_run {
         return Ok(Answer::DryRun);
     }
-    Ok(match ask(&question.prompt, &question.expected, false)? {
+    Ok(match confirm.ask(&question.prompt, &question.expected)? {
         Confirmation::Yes => Answer::Yes,
         Confirmation::No(why) => Answer::No(why),
     })

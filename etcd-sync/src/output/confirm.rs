@@ -78,49 +78,42 @@ impl Question {
 }
 
 impl ConfirmArgs {
+    /// Refuses unless the operator confirms a plan. The command's changes follow it.
+    pub fn require(self, question: &Question) -> Result<()> {
+        self.ask(&question.prompt, &question.expected)?.or_refuse()?;
+        interrupt::set_note(PARTLY_DONE);
+        Ok(())
+    }
+
     /// Asks the operator to type `expected`, unless `--yes` is set.
     pub fn ask(self, prompt: &str, expected: &str) -> Result<Confirmation> {
-        confirm(prompt, expected, self.yes)
-    }
-
-    /// Asks for the confirmation of a plan. The command's changes follow it.
-    pub fn ask_question(self, question: &Question) -> Result<Confirmation> {
-        let confirmation = self.ask(&question.prompt, &question.expected)?;
-        if confirmation == Confirmation::Yes {
-            interrupt::set_note(PARTLY_DONE);
+        if self.yes {
+            return Ok(Confirmation::Yes);
         }
-        Ok(confirmation)
+        if Reporter::installed().is_json() {
+            return Ok(Confirmation::No(Unconfirmed::JsonOutput));
+        }
+        if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+            return Ok(Confirmation::No(Unconfirmed::NoTerminal));
+        }
+        // Do not prompt if printing the plan failed.
+        common_runtime::stdout::check()?;
+        let ask = |prompt: &str| -> Result<String> {
+            let mut stderr = std::io::stderr();
+            write!(stderr, "{prompt}").and_then(|()| stderr.flush()).context("cannot show the prompt")?;
+            let mut answer = String::new();
+            std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
+            Ok(answer.trim().to_owned())
+        };
+        let mut answer = ask(prompt)?;
+        // Allow one typing mistake, because preparing the plan again can take a long time.
+        if answer != expected && !["", "n", "no", "q"].contains(&&*answer) {
+            answer = ask(&format!("That does not match. Type {expected} to continue, or press Enter to cancel: "))?;
+        }
+        Ok(if answer == expected {
+            Confirmation::Yes
+        } else {
+            Confirmation::No(Unconfirmed::OtherAnswer { expected: expected.to_owned() })
+        })
     }
-}
-
-/// Asks the operator to type `expected`, unless `yes` is true.
-pub fn confirm(prompt: &str, expected: &str, yes: bool) -> Result<Confirmation> {
-    if yes {
-        return Ok(Confirmation::Yes);
-    }
-    if Reporter::installed().is_json() {
-        return Ok(Confirmation::No(Unconfirmed::JsonOutput));
-    }
-    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-        return Ok(Confirmation::No(Unconfirmed::NoTerminal));
-    }
-    // Do not prompt if printing the plan failed.
-    common_runtime::stdout::check()?;
-    let ask = |prompt: &str| -> Result<String> {
-        let mut stderr = std::io::stderr();
-        write!(stderr, "{prompt}").and_then(|()| stderr.flush()).context("cannot show the prompt")?;
-        let mut answer = String::new();
-        std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
-        Ok(answer.trim().to_owned())
-    };
-    let mut answer = ask(prompt)?;
-    // Allow one typing mistake, because preparing the plan again can take a long time.
-    if answer != expected && !["", "n", "no", "q"].contains(&&*answer) {
-        answer = ask(&format!("That does not match. Type {expected} to continue, or press Enter to cancel: "))?;
-    }
-    Ok(if answer == expected {
-        Confirmation::Yes
-    } else {
-        Confirmation::No(Unconfirmed::OtherAnswer { expected: expected.to_owned() })
-    })
 }

@@ -2,7 +2,7 @@
 
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 
-use super::text::paragraph;
+use super::text::{listed, paragraph};
 
 /// The number of keys that a plan shows if it has no `--limit`.
 pub const SHOWN: usize = 10;
@@ -17,13 +17,6 @@ pub fn text(keys: &[String], limit: usize) -> String {
     if keys.is_empty() {
         return String::new();
     }
-    let mut text = paragraph(&format!(
-        "Dependents without a copy, which the garbage collector will delete. They are saved first: {}",
-        keys.len()
-    ));
-    text.extend(keys.iter().take(limit).map(|key| format!("  {key}\n")));
-    if keys.len() > limit {
-        text += &format!("  … and {} more\n", keys.len() - limit);
-    }
-    text
+    let heading = "Dependents without a copy, which the garbage collector will delete. They are saved first";
+    paragraph(&format!("{heading}: {}", keys.len())) + &listed(keys.iter().take(limit), keys.len() as u64, "")
 }

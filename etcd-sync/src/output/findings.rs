@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use common_text::style::{Palette, Tone};
 use common_text::{count, wrap};
-use etcd_sync_model::findings::{Check, Finding, Level, worst};
+use etcd_sync_model::findings::{Check, Finding, Level, check_names, worst};
 
 use super::text::paragraph;
 
@@ -42,12 +42,7 @@ pub fn rows(findings: &[Finding], palette: Palette) -> String {
 
 /// The verdict, with the names of the checks that did not pass.
 pub fn summary(findings: &[Finding], palette: Palette) -> String {
-    let names_at_level = |level: Level| {
-        let mut names: Vec<&str> =
-            findings.iter().filter(|finding| finding.level == level).map(|finding| finding.check.name()).collect();
-        names.dedup();
-        names
-    };
+    let names_at_level = |level: Level| check_names(findings.iter().filter(|finding| finding.level == level));
     let failed = names_at_level(Level::Fail);
     let mut warned = names_at_level(Level::Warn);
     warned.retain(|name| !failed.contains(name));

@@ -18,7 +18,7 @@ pub mod site;
 pub mod task;
 pub mod text;
 
-pub use confirm::{Confirmation, PARTLY_DONE, Question, Unconfirmed, confirm};
+pub use confirm::{Confirmation, PARTLY_DONE, Question, Unconfirmed};
 pub use decision::{Answer, Answers, Decision, Next, Stop};
 pub use ending::{CommandOutcome, CommandReport, Ending, SetOnFailure, to_json};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};

@@ -1,7 +1,7 @@
 //! Reports the edits that clients made on the standby while the primary was unreachable.
 
 use bytes::Bytes;
-use common_text::count;
+use common_text::{count, first};
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::reverted::RevertedEdits;
 use serde::Serialize;
@@ -18,22 +18,18 @@ pub fn rows(edits: &RevertedEdits) -> Vec<(&'static str, String)> {
     let rows = [("Reverted edits", &edits.saved, saved, restore), ("Unsaved edits", &edits.unsaved, left, keep)];
     let rows = rows.into_iter().filter(|(_, keys, ..)| !keys.is_empty());
     rows.map(|(name, keys, description, next)| {
-        (name, format!("{} {description}: {}. {next}", count(keys.len() as u64, "edit"), list_keys(keys)))
+        let named = first(&names(keys), keys.len() as u64, NAMED_MAX);
+        (name, format!("{} {description}: {named}. {next}", count(keys.len() as u64, "edit")))
     })
     .collect()
 }
 
 pub fn json(edits: &RevertedEdits) -> RevertedEditsJson {
-    let keys = |keys: &[Bytes]| keys.iter().map(|key| printable(key)).collect::<Vec<_>>();
-    RevertedEditsJson { saved: keys(&edits.saved), left: keys(&edits.unsaved) }
+    RevertedEditsJson { saved: names(&edits.saved), left: names(&edits.unsaved) }
 }
 
-fn list_keys(keys: &[Bytes]) -> String {
-    let first = keys.iter().take(NAMED_MAX).map(|key| printable(key)).collect::<Vec<_>>().join(", ");
-    match keys.len().saturating_sub(NAMED_MAX) {
-        0 => first,
-        more => format!("{first}, and {more} more"),
-    }
+fn names(keys: &[Bytes]) -> Vec<String> {
+    keys.iter().map(|key| printable(key)).collect()
 }
 
 /// [`RevertedEdits`] in a JSON document.

@@ -1,6 +1,7 @@
 //! Formatting that the reports of several commands share.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::PromotionKind;
@@ -25,12 +26,16 @@ pub fn labelled(label: &str, words: &str) -> String {
     common_text::wrap(words, label, &" ".repeat(label.len()))
 }
 
+/// Indents the `shown` lines of a list, and counts the rest of `all`. The `hint` follows that number.
+pub fn listed(shown: impl IntoIterator<Item = impl Display>, all: u64, hint: &str) -> String {
+    let lines = Vec::from_iter(shown.into_iter().map(|line| format!("  {line}\n")));
+    let rest = all.saturating_sub(lines.len() as u64);
+    lines.concat() + &if rest > 0 { format!("  … and {rest} more{hint}\n") } else { String::new() }
+}
+
 /// The last line of a truncated list, or nothing if all items are shown.
 pub fn remainder(all: u64, shown: usize) -> String {
-    match all.saturating_sub(shown as u64) {
-        0 => String::new(),
-        rest => format!("  … and {rest} more (--limit 0 shows all)\n"),
-    }
+    listed([""; 0], all.saturating_sub(shown as u64), " (--limit 0 shows all)")
 }
 
 pub fn or_dash(cell: &str) -> String {

@@ -13,6 +13,7 @@ use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_model::findings::comparison::Compared;
 use etcd_sync_model::journal::account::{Account, Cause, Ledgers, LinkState};
 use etcd_sync_model::verdict::CheckRecord;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::damage::Scanner;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::links::links;
@@ -146,12 +147,10 @@ async fn present_keys(Pair { standby, keys, .. }: &Pair, check: &CheckRecord) ->
 
 async fn read_ledgers(Pair { standby, keys, .. }: &Pair) -> Result<Ledgers> {
     let mut ledgers = Ledgers::default();
-    for prefix in [&keys.local_prefix, &keys.edited_prefix] {
-        let mut pages =
-            standby.pages(ReadRange { range: KeyRange::prefix(prefix), limit: PAGE, keys_only: false, revision: 0 });
-        while let Some(page) = pages.next().await? {
-            page.kvs.iter().for_each(|entry| ledgers.add(keys, entry));
-        }
+    let mut pages =
+        Scan::values(standby, [&keys.local_prefix, &keys.edited_prefix].map(|prefix| KeyRange::prefix(prefix)), PAGE);
+    while let Some(page) = pages.next().await? {
+        page.kvs.iter().for_each(|entry| ledgers.add(keys, entry));
     }
     for (key, entry) in saved_entries(standby, keys).await? {
         ledgers.reverted.extend(entry.marker.map(|_| key.clone()));

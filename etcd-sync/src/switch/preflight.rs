@@ -22,13 +22,7 @@ pub async fn run_preflight_without_primary(context: &Context<'_>) -> Result<Read
 
 fn options<'a>(context: &'a Context<'_>, purpose: Purpose) -> SwitchOptions<'a> {
     let Context { config, procedure, pair, encryption, dns, .. } = context;
-    SwitchOptions {
-        config,
-        standby: Some(&pair.standby),
-        encryption,
-        readiness: &procedure.readiness,
-        dns: dns.as_ref().ok(),
-        is_emergency: purpose == Purpose::Failover,
-        demotes_primary: false,
-    }
+    let options = SwitchOptions::new(config, encryption, &procedure.readiness);
+    let is_emergency = purpose == Purpose::Failover;
+    SwitchOptions { standby: Some(&pair.standby), dns: dns.as_ref().ok(), is_emergency, ..options }
 }

@@ -217,8 +217,8 @@ pub struct LastCheckSummary<'a> {
 }
 
 impl LastCheckSummary<'_> {
-    /// One line with the time of the check and the number of missed keys.
-    pub fn headline(&self) -> String {
+    /// Renders the summary. `url` points to the full report.
+    pub fn text(&self, url: &str) -> String {
         let CheckReport { missed, compared, .. } = self.report;
         let found = match missed.count {
             0 => "nothing was missed".to_owned(),
@@ -226,13 +226,9 @@ impl LastCheckSummary<'_> {
         };
         let at = moment(self.ended_ms);
         let when = when(self.ended_ms, self.contact_ms);
-        format!("The last verdict, {at} ({when}): {found}, {} compared.", count(*compared, "key"))
-    }
-
-    /// Renders the summary. `url` points to the full report.
-    pub fn text(&self, url: &str) -> String {
+        let headline = format!("The last verdict, {at} ({when}): {found}, {} compared.", count(*compared, "key"));
         let next = if self.advice.is_some() { String::new() } else { format!("  # {FALLBACK_ADVICE}\n") };
-        format!("{}\n{next}  # Full report: {url}\n", self.headline())
+        format!("{headline}\n{next}  # Full report: {url}\n")
     }
 
     pub fn json(&self) -> LastCheckJson {

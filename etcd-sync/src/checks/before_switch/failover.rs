@@ -16,7 +16,6 @@ use super::context::SwitchContext;
 use super::wording::RETRY;
 use crate::checks::options::SwitchOptions;
 use crate::checks::sources::comparison::last_comparison;
-use crate::checks::sources::etcds::recorded_comparison;
 
 const START_MONITOR: &str = "start `etcd-sync-monitor` with the same configuration, and keep it running. It must be \
                              able to write to the standby, and its --check-interval must be below 10 minutes";
@@ -46,11 +45,11 @@ pub async fn read(context: &SwitchContext<'_>) -> Result<FailoverFact, ReadError
     let read = async {
         let is_complete = history.is_complete().await?;
         let record = read_snapshot(&pair.standby, &pair.keys).await?;
-        anyhow::Ok((is_complete, recorded_comparison(&record)))
+        anyhow::Ok((is_complete, record.current_verdict()))
     };
     let (has_history, on_record) = match read_within(options.check_timeout(), read).await {
         Ok((is_complete, on_record)) => (Ok(is_complete), on_record),
-        Err(error) => (Err(error), recorded_comparison(&standby.record)),
+        Err(error) => (Err(error), standby.record.current_verdict()),
     };
     let last = last_comparison(options, pair, etcds, on_record).await;
     let proxy = config.primary.proxy().map(|proxy| proxy.url.to_string());

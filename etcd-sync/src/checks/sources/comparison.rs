@@ -17,6 +17,7 @@ use etcd_sync_model::compare::conflicts::ServedVersions;
 use etcd_sync_model::findings::Observed;
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
 use etcd_sync_model::read_error::ReadError;
+use etcd_sync_model::verdict::CheckRecord;
 use etcd_sync_pair::compare::exact::{Baseline, CheckError, CompareOptions};
 use etcd_sync_pair::compare::follow::FollowError;
 use etcd_sync_pair::compare::page_boundaries::PageBoundaries;
@@ -29,7 +30,7 @@ use serde_json::Value;
 use tracing::warn;
 
 use super::conflicts::{self, ConflictsFact, Search};
-use super::etcds::{Etcds, recorded_comparison};
+use super::etcds::Etcds;
 use crate::checks::options::{Monitor, SwitchOptions};
 
 /// The timeout for querying the monitor, which answers from memory.
@@ -101,7 +102,7 @@ pub async fn read(
             Err(_) => Err(ReadError::Unreachable(Side::Standby)),
         }
     };
-    let on_record = etcds.standby.as_ref().ok().and_then(|standby| recorded_comparison(&standby.record));
+    let on_record = etcds.standby.as_ref().ok().and_then(|standby| standby.record.current_verdict());
     let (last, conflicts) = tokio::join!(last_comparison(context, pair, etcds, on_record), conflicts);
     let conflicts = conflicts::build_conflict_report(conflicts, served.await.as_ref()).into();
     let base = Err(FollowError::Inconclusive("the preflight could not compare the clusters"));
@@ -113,7 +114,7 @@ pub async fn last_comparison(
     context: &SwitchOptions<'_>,
     pair: &Pair,
     etcds: &Etcds,
-    on_record: Option<Comparison>,
+    on_record: Option<CheckRecord>,
 ) -> LastComparison {
     let last = match &context.readiness.monitor {
         None => LastComparison::NoMonitor,
@@ -124,7 +125,7 @@ pub async fn last_comparison(
     };
     let mut last = match (last, on_record) {
         (LastComparison::NoMonitor | LastComparison::Unavailable(_), Some(on_record)) => {
-            LastComparison::Available(on_record)
+            LastComparison::Available(on_record.comparison())
         }
         (last, _) => last,
     };

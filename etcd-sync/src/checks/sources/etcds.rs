@@ -12,7 +12,6 @@ use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::findings::Purpose;
-use etcd_sync_model::findings::comparison::Comparison;
 use etcd_sync_model::observation::ObservedCluster;
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::situation::{Situation, advise};
@@ -139,11 +138,6 @@ async fn standby(pair: &Pair) -> Result<(StandbyFact, ObservedCluster), Error> {
     let receiving_links =
         receiving.into_iter().filter(|(_, primary)| is_other_primary(primary)).map(|(name, _)| name).collect();
     Ok((StandbyFact { cluster: cluster.id, record, receiving_links, saved: saved.len() as u64 }, cluster))
-}
-
-/// The monitor's last comparison, if it is recorded and still valid.
-pub fn recorded_comparison(record: &ClusterSnapshot) -> Option<Comparison> {
-    Some(record.current_verdict()?.comparison())
 }
 
 async fn primary(pair: &Pair, scope: &Scope, purpose: Purpose) -> Result<(PrimaryFact, ObservedCluster), Error> {

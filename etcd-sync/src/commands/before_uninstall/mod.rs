@@ -183,15 +183,9 @@ async fn promote(
     let (alive, position) = probe.watch(silent_for, Despite::Silence).await?;
     share_sighting(pair, alive.as_ref()).await;
     waiting.decide(&Risks::of_primary(alive), &[]).or_else(refuse)?;
-    let options = SwitchOptions {
-        config,
-        standby: Some(&pair.standby),
-        encryption,
-        readiness: &ReadinessConfig::default(),
-        dns: None,
-        is_emergency: true,
-        demotes_primary: false,
-    };
+    let readiness = ReadinessConfig::default();
+    let options = SwitchOptions::new(config, encryption, &readiness);
+    let options = SwitchOptions { standby: Some(&pair.standby), is_emergency: true, ..options };
     let preflight = Box::pin(without_primary(&options)).await?;
     let mut scanner =
         Scanner::new(History { standby: &pair.standby, keys: &pair.keys, scope: &config.scope, encryption });

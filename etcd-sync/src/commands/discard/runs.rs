@@ -1,7 +1,6 @@
 //! The other runs that a discard depends on: unfinished runs, and the discards of other links.
 
 use anyhow::{Context, Result, ensure};
-use common_etcd::Etcd;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::journal::{Command, Step};
@@ -34,28 +33,23 @@ pub async fn unfinished(Pair { primary, standby, keys }: &Pair) -> Result<Vec<(S
 
 /// Abandons the `runs` from [`unfinished`], so that they can no longer change a role.
 pub async fn abandon(shared: &Rejoin<'_>, runs: &[(String, Command)]) -> Result<()> {
-    for etcd in [&shared.pair.standby, &shared.pair.primary] {
-        if let Some(open) = Journal::open(etcd, &shared.pair.keys, None).await?
-            && runs.iter().any(|(run, _)| *run == open.run().id)
-        {
-            abandon_run(shared, etcd, &open.run().id).await?;
+    let Rejoin { pair: Pair { primary, standby, keys }, options, .. } = shared;
+    let is_listed = |journal: &Journal| runs.iter().any(|(run, _)| *run == journal.run().id);
+    for etcd in [standby, primary] {
+        let open = async || Journal::open(etcd, keys, options.journal_folder.as_deref()).await;
+        if open().await?.as_ref().is_some_and(is_listed) {
+            let run_lock = RunLock::acquire(etcd, keys, &options.by).await?;
+            let abandon = async {
+                let Some(mut journal) = open().await? else { return Ok(()) };
+                ensure!(is_listed(&journal), "another run has started. See `etcd-sync journal`");
+                journal.abandon().await
+            };
+            let abandoned = run_lock.while_locked(abandon).await;
+            run_lock.release().await;
+            abandoned?;
         }
     }
     Ok(())
-}
-
-async fn abandon_run(shared: &Rejoin<'_>, etcd: &Etcd, run: &str) -> Result<()> {
-    let keys = &shared.pair.keys;
-    let run_lock = RunLock::acquire(etcd, keys, &shared.options.by).await?;
-    let abandoned = run_lock.while_locked(async {
-        let open = Journal::open(etcd, keys, shared.options.journal_folder.as_deref()).await?;
-        let Some(mut journal) = open else { return Ok(()) };
-        ensure!(journal.run().id == run, "another run has started. See `etcd-sync journal`");
-        journal.abandon().await
-    });
-    let abandoned = abandoned.await;
-    run_lock.release().await;
-    abandoned
 }
 
 /// Finds the other links whose values were saved for the promotion at revision `promoted_at`.

@@ -13,6 +13,7 @@ use etcd_sync_dns::plan::{
     Answer as DnsAnswer, ChangeJson, Propagation, Records, ReportJson, ServerKind, Target, list,
 };
 use etcd_sync_dns::{Dns, Switched};
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::role::role;
 use serde::Serialize;
 use serde_json::Value;
@@ -22,7 +23,7 @@ use self::flags::{DnsAction, DnsCommandConfig};
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::text::paragraph;
 use crate::output::{
-    CommandOutcome, CommandReport, Ending, OnRefusal, PARTLY_DONE, SetOnFailure, palette, show, show_paragraph, to_json,
+    CommandOutcome, CommandReport, Ending, OnRefusal, Question, SetOnFailure, palette, show, show_paragraph, to_json,
 };
 
 /// The time limit for reading the standby's role.
@@ -97,12 +98,7 @@ async fn is_standby(config: &Config) -> bool {
     if config.standby.endpoints().is_empty() {
         return false;
     }
-    let read = async {
-        let standby = config.standby.etcd()?;
-        let response = tokio::time::timeout(ROLE_TIMEOUT, role(&standby)).await.context("no response")?;
-        anyhow::Ok(response?)
-    };
-    match read.await {
+    match read_within(ROLE_TIMEOUT, async { role(&config.standby.etcd()?).await }).await {
         Ok(role) => role == Role::Standby,
         Err(error) => {
             warn!(error = format!("{error:#}"), "cannot check whether this cluster is still a standby");
@@ -131,8 +127,7 @@ async fn switch(report: &mut SwitchReport, confirm: ConfirmArgs) -> Result<Comma
     } else {
         if !dns.is_manual() {
             let prompt = format!("Type the name ({}) to change it, anything else to cancel: ", target.name);
-            confirm.ask(&prompt, &target.name)?.or_refuse().on_refusal("nothing was changed")?;
-            common_runtime::interrupt::set_note(PARTLY_DONE);
+            confirm.require(&Question { prompt, expected: target.name.clone() }).on_refusal("nothing was changed")?;
         }
         dns.replace(report.before.clone()).await?
     };

@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::Result;
 use common_text::count;
 use etcd_sync_model::findings::Level;
-use etcd_sync_pair::damage::{DamageScan, damaged};
+use etcd_sync_pair::damage::DamageScan;
 use etcd_sync_pair::situation::Observer;
 
 use super::report::{Part, PartName, Trial};
@@ -41,8 +41,7 @@ async fn protection(context: &Context<'_>) -> Result<Trial> {
 }
 
 async fn history(context: &Context<'_>) -> Trial {
-    let Context { pair, scope, encryption, .. } = context;
-    match damaged(&pair.standby, &pair.keys, scope, encryption).await {
+    match context.scanner().scan().await {
         Ok(DamageScan { is_complete: true, damaged }) => {
             let changed = count(damaged.len() as u64, "key");
             trial("history", Level::Pass, format!("the standby's history is complete; other clients changed {changed}"))

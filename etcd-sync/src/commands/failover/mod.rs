@@ -68,7 +68,8 @@ impl<'a> Operation for Failover<'a> {
     }
 
     fn decide(&self, (switch, facts): &Self::Facts, answers: &Answers) -> Result<Decision<SwitchReport>> {
-        let rules = FailoverRules::new(self.context.config, self.flags, &self.context.procedure.accept);
+        let Context { config, procedure, .. } = self.context;
+        let rules = FailoverRules { config, flags: self.flags, checks: &procedure.accept };
         let report = SwitchReport::stopped(switch.prepared.run.clone());
         Ok(Decision::new(report, switch.prepared.history_text(), |report, text| {
             rules.decide(facts, answers, report, text)?;

@@ -53,18 +53,13 @@ impl FailoverFacts {
 
 /// The flags and names that the decision needs.
 pub struct FailoverRules<'a> {
-    flags: &'a FailoverFlags,
+    pub config: &'a Config,
+    pub flags: &'a FailoverFlags,
     /// The value of `--accept`.
-    checks: &'a [String],
-    primary: Site,
-    standby: Site,
+    pub checks: &'a [String],
 }
 
-impl<'a> FailoverRules<'a> {
-    pub fn new(config: &Config, flags: &'a FailoverFlags, checks: &'a [String]) -> Self {
-        FailoverRules { flags, checks, primary: Site::primary(config), standby: Site::standby(config) }
-    }
-
+impl FailoverRules<'_> {
     /// Refuses, asks, or records the accepted risks and the repair in the report's run.
     pub fn decide(
         &self,
@@ -116,7 +111,7 @@ impl<'a> FailoverRules<'a> {
         backup_refusal.clone().map_or(Ok(()), Stop::refuse)?;
         lasting_writers.as_ref().map_or(Ok(()), |writers| writers.stop(text))?;
         text.push(space::text(facts.space.as_ref()));
-        Ok(space::check_unless_accepted(facts.space.as_ref(), &self.standby, self.checks)?)
+        Ok(space::check_unless_accepted(facts.space.as_ref(), &Site::standby(self.config), self.checks)?)
     }
 
     /// Decides on the keys that are missed, or may be.
@@ -158,7 +153,7 @@ impl<'a> FailoverRules<'a> {
     }
 
     fn refuse<T>(&self, risk: Unaccepted) -> Result<T, Stop> {
-        Stop::refuse(SwitchRefusal::Risk { risk, primary: self.primary.clone() })
+        Stop::refuse(SwitchRefusal::Risk { risk, primary: Site::primary(self.config) })
     }
 }
 

@@ -2,16 +2,16 @@
 
 pub mod flags;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_model::journal::{Command, Run, State, Step, StepStatus};
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use serde_json::{Value, json};
-use tokio::time::timeout;
 
 use self::flags::JournalArgs;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
@@ -38,7 +38,7 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
     // Read the other cluster's journal too, because each run is stored in the cluster that was the standby then.
     let mut unreadable = None;
     if config.follow_roles {
-        match from_primary(Journal::all(&config.primary.etcd()?, &keys)).await {
+        match read_within(PRIMARY_TIMEOUT, Journal::all(&config.primary.etcd()?, &keys)).await {
             Ok(others) => runs.extend(others),
             Err(error) => unreadable = Some(format!("{error:#}")),
         }
@@ -57,11 +57,6 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
     };
     let outcome = CommandOutcome::success_if(run.state != State::Open);
     Ok(Ending::new(JournalReport { text: run_report::text(&run, palette()), json: run_json(&run) }, Ok(outcome)))
-}
-
-/// Limits the time of a read from the primary, which may be down.
-async fn from_primary<T>(read: impl Future<Output = Result<T>>) -> Result<T> {
-    timeout(PRIMARY_TIMEOUT, read).await.context("no response")?
 }
 
 struct JournalReport {
@@ -245,7 +240,7 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
 
 /// Clears the demotion mark of a run that was abandoned while the primary was down.
 async fn clear_stale_mark(config: &Config, pair: &Pair) -> Result<(Option<Run>, String)> {
-    let token = match from_primary(demoted_by(pair)).await {
+    let token = match read_within(PRIMARY_TIMEOUT, demoted_by(pair)).await {
         Ok(Some(token)) => token,
         Ok(None) => return refuse(JournalRefusal::AllFinished),
         Err(error) => return refuse(JournalRefusal::MarkUnknown { error: format!("{error:#}") }),
@@ -264,7 +259,7 @@ async fn clear_stale_mark(config: &Config, pair: &Pair) -> Result<(Option<Run>, 
 /// Clears a run's demotion mark on the primary, and describes the result.
 async fn clear_mark(config: &Config, pair: &Pair, run: &str, may_have_guards: bool) -> String {
     let clear = async {
-        from_primary(demoted_by(pair)).await?;
+        read_within(PRIMARY_TIMEOUT, demoted_by(pair)).await?;
         clear_demoted(DemotedPrimary { config, pair, encryption: &config.encryption_or_none() }, run).await
     };
     let reason = match Box::pin(clear).await {

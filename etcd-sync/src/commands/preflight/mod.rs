@@ -29,15 +29,8 @@ use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse, to_j
 pub async fn run(config: Config, options: PreflightConfig) -> Result<Ending> {
     let dns = Dns::new(&options.dns)?;
     let encryption = config.encryption()?;
-    let context = SwitchOptions {
-        config: &config,
-        standby: None,
-        encryption: &encryption,
-        readiness: &options.readiness,
-        dns: dns.as_ref(),
-        is_emergency: false,
-        demotes_primary: true,
-    };
+    let context = SwitchOptions::new(&config, &encryption, &options.readiness);
+    let context = SwitchOptions { dns: dns.as_ref(), demotes_primary: true, ..context };
     let ((advice, primary), mut readiness) =
         tokio::try_join!(Box::pin(observe(&config)), before_switch(&context, options.purpose))?;
     let outcome = match worst(&readiness.findings) {

@@ -9,6 +9,7 @@ use etcd_sync_model::observation::ObservedCluster;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::observe::read_cluster;
 use etcd_sync_pair::pair::Pair;
+use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::role::role;
 
 use super::plan::UndoRefusal;
@@ -21,10 +22,7 @@ use crate::switch::rejoin::plan::{StartingPoint, Terms, check_kept, start_of_dis
 /// Reads the old primary's ID and role. The error is the reason why it is not available.
 pub async fn read_old_primary(pair: &Pair) -> Result<(ClusterId, Role), String> {
     let read = async { Ok::<_, Error>((pair.primary.identity().await?.cluster_id, role(&pair.primary).await?)) };
-    match tokio::time::timeout(PRIMARY_TIMEOUT, read).await {
-        Ok(found) => found.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no response within {PRIMARY_TIMEOUT:?}")),
-    }
+    read_within(PRIMARY_TIMEOUT, read).await.map_err(|error| error.to_string())
 }
 
 /// Whether the other cluster was promoted after this one, whose record is `own`.

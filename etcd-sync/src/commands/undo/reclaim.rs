@@ -19,7 +19,6 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use super::flags::{ReclaimArgs, UndoConfig};
 use super::plan::reclaim::{ReclaimPlan, ReclaimRefusal};
-use super::report::ReclaimReport;
 use crate::checks::liveness::PrimaryProbe;
 use crate::checks::liveness::position::{self, Contacts};
 use crate::commands::change::{self, Operation};
@@ -92,7 +91,7 @@ impl ReclaimCommand<'_> {
 
 impl Operation for ReclaimCommand<'_> {
     type Facts = ReclaimFacts;
-    type Plan = ReclaimReport;
+    type Plan = ReclaimPlan;
 
     async fn read(&self) -> Result<ReclaimFacts> {
         let ReclaimCommand { config, pair, .. } = *self;
@@ -103,7 +102,7 @@ impl Operation for ReclaimCommand<'_> {
         Ok(ReclaimFacts { demoted, cordons, successor })
     }
 
-    fn decide(&self, facts: &ReclaimFacts, answers: &Answers) -> Result<Decision<ReclaimReport>> {
+    fn decide(&self, facts: &ReclaimFacts, answers: &Answers) -> Result<Decision<ReclaimPlan>> {
         let ReclaimFacts { demoted, cordons, successor } = facts;
         let plan = |run: String| ReclaimPlan {
             cordons: cordons.clone(),
@@ -112,21 +111,22 @@ impl Operation for ReclaimCommand<'_> {
             names: [self.config.names().standby, self.config.names().primary],
             run,
             reclaimed_at_ms: None,
+            is_done: false,
         };
         let Role::Demoted { token } = demoted.role() else {
             // An earlier attempt may have changed the role, and then lost the response.
             let Some(reclaim) = demoted.reclaim.get()?.filter(|_| demoted.role() == Role::Primary) else {
                 return refuse(ReclaimRefusal::NotDemoted);
             };
-            let plan = ReclaimPlan { reclaimed_at_ms: Some(reclaim.at_ms), ..plan(reclaim.run) };
-            return Ok(Decision::new(ReclaimReport { plan, is_done: true }, String::new(), |_, _| Ok(Next::Nothing)));
+            let plan = ReclaimPlan { reclaimed_at_ms: Some(reclaim.at_ms), is_done: true, ..plan(reclaim.run) };
+            return Ok(Decision::new(plan, String::new(), |_, _| Ok(Next::Nothing)));
         };
         let plan = plan(token);
         let Some(Successor { alive, workloads, .. }) = successor else {
             return refuse(ReclaimRefusal::OtherAnswers { endpoints: plan.lost });
         };
-        let text = plan.text();
-        Ok(Decision::new(ReclaimReport { plan, is_done: false }, text, |report, text| {
+        let text = plan.plan_text();
+        Ok(Decision::new(plan, text, |report, text| {
             if !self.is_replaced() && !alive.as_ref().is_some_and(Alive::serves) {
                 text.push(paragraph(&workloads.text(palette())));
             }
@@ -134,10 +134,10 @@ impl Operation for ReclaimCommand<'_> {
             let flags = Consent { despite, ..Consent::default() };
             let consent = obtain_consent(&Risks::of_primary(alive.clone()), flags, answers, text, |_| String::new())?;
             consent.or_else(|risk| Stop::refuse(ReclaimRefusal::MayBeUp(risk.objection)))?;
-            let [reclaimed, lost] = report.plan.labels();
+            let [reclaimed, lost] = report.labels();
             let loss = format!("Everything that was written to {lost} since the switchover is lost.");
             // Only the lost cluster may have stored the names, so nothing has confirmed them.
-            let at = &report.plan.reclaimed;
+            let at = &report.reclaimed;
             let reclaimed = if reclaimed == at { at.clone() } else { format!("{reclaimed} at {at}") };
             Ok(Next::Confirm(Question::for_word("reclaim").changing(&reclaimed, &loss)))
         }))
@@ -151,16 +151,12 @@ impl Operation for ReclaimCommand<'_> {
         Ok(())
     }
 
-    async fn execute(
-        &self,
-        ReclaimFacts { demoted, .. }: ReclaimFacts,
-        report: &mut ReclaimReport,
-    ) -> Result<CommandOutcome> {
+    async fn execute(&self, facts: ReclaimFacts, report: &mut ReclaimPlan) -> Result<CommandOutcome> {
         let encryption = self.config.encryption_or_none();
-        let reclaim = Reclaim::new(&report.plan.run, self.by, now_ms());
+        let reclaim = Reclaim::new(&report.run, self.by, now_ms());
         let guarded = DemotedPrimary { config: self.config, pair: &self.pair.reversed(), encryption: &encryption };
-        let was_blocked = Box::pin(guarded.lift_guards(&demoted)).await?;
-        match BecomePrimary::new(self.config, self.pair, &encryption).reclaim(&demoted, &reclaim).await? {
+        let was_blocked = Box::pin(guarded.lift_guards(&facts.demoted)).await?;
+        match BecomePrimary::new(self.config, self.pair, &encryption).reclaim(&facts.demoted, &reclaim).await? {
             Committed::Applied(_) => report.is_done = true,
             Committed::Outdated => return refuse(ReclaimRefusal::Changed),
         }
@@ -170,7 +166,7 @@ impl Operation for ReclaimCommand<'_> {
         Ok(CommandOutcome::ActionRequired)
     }
 
-    fn outcome_of_plan(&self, _: &ReclaimReport) -> Result<CommandOutcome> {
+    fn outcome_of_plan(&self, _: &ReclaimPlan) -> Result<CommandOutcome> {
         Ok(if self.confirm.dry_run { CommandOutcome::Success } else { CommandOutcome::ActionRequired })
     }
 }

@@ -12,7 +12,6 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::context::Effects;
-use super::plan::reclaim::ReclaimPlan;
 use super::plan::{self, ChangeKind, undone_run};
 use crate::output::site::Site;
 use crate::output::task::ManualTask;
@@ -106,21 +105,6 @@ impl CommandReport for UndoReport {
             },
             left_to_you: &self.tasks,
         })
-    }
-}
-
-pub(super) struct ReclaimReport {
-    pub plan: ReclaimPlan,
-    pub is_done: bool,
-}
-
-impl CommandReport for ReclaimReport {
-    fn text(&self) -> String {
-        if self.is_done { self.plan.result_text(palette()) } else { String::new() }
-    }
-
-    fn json(&self) -> Value {
-        to_json(self.plan.json(self.is_done))
     }
 }
 

@@ -3,7 +3,7 @@
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::findings::{Check, Finding, Level};
+use etcd_sync_model::findings::{Check, Finding, Level, check_names};
 use etcd_sync_model::journal::{Details, StepOutcome};
 
 use super::refusal::SwitchRefusal;
@@ -32,10 +32,8 @@ pub fn check_findings(findings: &[Finding], accepted: &[String]) -> Result<(), S
         return Err(SwitchRefusal::UnknownCheck { name: unknown.clone(), known: known.join(", ") });
     }
     let failed = findings.iter().filter(|finding| finding.level == Level::Fail && !is_compared(finding));
-    let mut failed: Vec<&'static str> = failed.map(|finding| finding.check.name()).collect();
     // `--accept` cannot override the check `role`, which reports a wrong role or history.
-    failed.retain(|name| *name == Check::Role.name() || !accepted.iter().any(|accepted| accepted == name));
-    failed.dedup();
+    let failed = check_names(failed.filter(|finding| finding.check == Check::Role || !finding.check.is_in(accepted)));
     if failed.is_empty() { Ok(()) } else { Err(SwitchRefusal::Preflight { failed }) }
 }
 
@@ -60,12 +58,8 @@ pub fn preflight_outcome(findings: Option<&[Finding]>) -> StepOutcome {
     let findings_at_level = |level| findings.iter().filter(move |finding| finding.level == level);
     let is_skipped = |finding: &&Finding| finding.is_expected_in_failover && finding.level == Level::Warn;
     let names_at_level = |level| {
-        let mut names: Vec<String> = findings_at_level(level)
-            .filter(|finding| !is_skipped(finding))
-            .map(|finding| finding.check.name().to_owned())
-            .collect();
-        names.dedup();
-        names
+        let names = check_names(findings_at_level(level).filter(|finding| !is_skipped(finding)));
+        Vec::from_iter(names.into_iter().map(str::to_owned))
     };
     let passed = findings_at_level(Level::Pass).count() as u64;
     let warnings = names_at_level(Level::Warn);

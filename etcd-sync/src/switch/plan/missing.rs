@@ -5,7 +5,7 @@ use common_text::{UnixMs, count, moment, wrap};
 use etcd_sync_model::findings::comparison::{Comparison, MACHINES};
 use serde::Serialize;
 
-use crate::output::text::paragraph;
+use crate::output::text::{listed, paragraph};
 
 /// The most keys that each list shows.
 const SHOWN_MAX: usize = 20;
@@ -45,17 +45,16 @@ impl MissingKeys {
             self.seen_ms.map_or_else(|| "now".to_owned(), |at| format!("at the last check, {}", moment(at)));
         let mut text =
             wrap(&format!("{missed} on this standby ({time_text}): {}", count(self.missed, "key")), "", "  ");
-        text += &list(&self.missed_keys.iter().map(String::as_str).collect::<Vec<_>>(), self.missed);
+        text += &listed(self.missed_keys.iter().take(SHOWN_MAX), self.missed, "");
         text += &match self.doomed.len() {
             0 if self.unreadable > 0 => String::new(),
             0 => paragraph("No object on the standby was found to depend on a missing owner."),
             doomed => {
-                let keys: Vec<&str> = self.doomed.iter().map(|key| &**key).collect();
                 let message = format!(
                     "{destroyed} by the standby's controllers, because the owner is missing: {}",
                     count(doomed as u64, "key")
                 );
-                wrap(&message, "", "  ") + &list(&keys, doomed as u64)
+                wrap(&message, "", "  ") + &listed(self.doomed.iter().take(SHOWN_MAX), doomed as u64, "")
             }
         };
         if self.unreadable > 0 {
@@ -75,13 +74,4 @@ impl MissingKeys {
         text += &paragraph(advice);
         text + &format!("  etcd-sync failover … --accept-missing {}\n", self.missed)
     }
-}
-
-fn list(keys: &[&str], all: u64) -> String {
-    let shown = keys.len().min(SHOWN_MAX);
-    let mut text: String = keys[..shown].iter().map(|key| format!("  {key}\n")).collect();
-    if all > shown as u64 {
-        text += &format!("  … and {} more\n", all - shown as u64);
-    }
-    text
 }

@@ -72,6 +72,13 @@ pub fn worst(findings: &[Finding]) -> Level {
     findings.iter().map(|finding| finding.level).max().unwrap_or(Level::Pass)
 }
 
+/// The names of the checks of sorted findings, each once.
+pub fn check_names<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<&'static str> {
+    let mut names = Vec::from_iter(findings.into_iter().map(|finding| finding.check.name()));
+    names.dedup();
+    names
+}
+
 /// Joins all failures into one message. `None` if nothing failed.
 pub fn refusal(findings: &[Finding]) -> Option<String> {
     let failed = findings.iter().filter(|finding| finding.level == Level::Fail);

@@ -47,16 +47,6 @@ const REVISIONS_MAX: Revision = 100_000;
 const SHORT_REVISIONS_MAX: Revision = 1_000;
 const READS_AT_ONCE: usize = 128;
 
-/// Scans once for unrepaired changes by other clients.
-pub async fn damaged(
-    standby: &Etcd,
-    keys: &StateKeys,
-    scope: &Scope,
-    encryption: &Encryption,
-) -> Result<DamageScan, HistoryError> {
-    Scanner::new(History { standby, keys, scope, encryption }).scan().await
-}
-
 /// Finds damaged keys repeatedly without reading the same history again. etcd blocks all writes while it loads the history for a watch.
 pub struct Scanner<'a> {
     history: History<'a>,

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::DiscardFacts;
 use super::tally::WritesSincePromotion;
 use crate::output::dependents;
-use crate::output::text::{labelled, paragraph, promotion_command};
+use crate::output::text::{labelled, listed, paragraph, promotion_command};
 use crate::switch::rejoin::plan::{
     Change, Cluster, Clusters, Differences, KeysJson, ListedKey, Note, TotalsJson, warning,
 };
@@ -126,20 +126,12 @@ fn counts_text(found: &Differences) -> String {
 }
 
 fn format_key_list(heading: &str, lines: &CappedList<ListedKey>, limit: usize) -> String {
-    let mut text = format!("{heading}: {}\n", lines.count);
-    let shown = &lines.first[..limit.min(lines.first.len())];
-    for ListedKey { key, note, .. } in shown {
-        let verb = match note {
-            Note::Written { change: Change::Created, .. } => "created  ",
-            Note::Written { change: Change::Changed, .. } => "changed  ",
-            Note::Deleted | Note::Only { .. } => "",
-        };
-        text += &format!("  {verb}{key}\n");
-    }
-    match lines.count - shown.len() as u64 {
-        0 => text,
-        more => text + &format!("  … and {more} more (increase --limit)\n"),
-    }
+    let shown = lines.first.iter().take(limit).map(|ListedKey { key, note, .. }| match note {
+        Note::Written { change: Change::Created, .. } => format!("created  {key}"),
+        Note::Written { change: Change::Changed, .. } => format!("changed  {key}"),
+        Note::Deleted | Note::Only { .. } => key.to_string(),
+    });
+    format!("{heading}: {}\n", lines.count) + &listed(shown, lines.count, " (increase --limit)")
 }
 
 #[derive(Serialize)]

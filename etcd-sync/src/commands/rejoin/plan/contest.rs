@@ -6,6 +6,7 @@ use etcd_sync_model::compare::check::CappedList;
 use serde::Serialize;
 
 use super::refusal::RejoinRefusal;
+use crate::output::text::listed;
 use crate::switch::rejoin::plan::{Change, ClassifiedKey, Cluster, Divergence, KeyClass, KeysJson};
 
 /// The differing keys, by the cluster that changed them. The reclaimed cluster is first, and the promoted one second.
@@ -63,11 +64,8 @@ impl WritesOfBoth {
         let mut text = "Both clusters have been the primary. One of them must lose its writes.\n".to_owned();
         for ((endpoint, writes), how) in endpoints.iter().zip(&self.0).zip(["reclaimed", "promoted"]) {
             text += &format!("Changed on {endpoint} ({how}): {}\n", writes.count);
-            let shown = &writes.first[..limit.min(writes.first.len())];
-            text.extend(shown.iter().map(|Write { key, change }| format!("  {change}  {key}\n")));
-            if writes.count > shown.len() as u64 {
-                text += &format!("  … and {} more (increase --limit)\n", writes.count - shown.len() as u64);
-            }
+            let shown = writes.first.iter().take(limit).map(|Write { key, change }| format!("{change}  {key}"));
+            text += &listed(shown, writes.count, " (increase --limit)");
         }
         text
     }

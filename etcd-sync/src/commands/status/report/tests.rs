@@ -228,7 +228,7 @@ fn status_lists_keys_that_other_clients_changed_or_keep_changing() {
     keys.insert("/registry/deployments/a/other".into(), damage(DamageKind::Edited, true));
     let status = Status { damage: keys, ..streaming() };
     let table = status.table(Palette::PLAIN);
-    assert!(table.contains("/registry/configmaps/a/2 (deleted), and 2 more\n"), "{table}");
+    assert!(table.contains("/registry/configmaps/a/2 (deleted) and 2 more\n"), "{table}");
     assert!(
         table.contains("repairs are delayed: /registry/deployments/a/other (edited, by an unknown writer), "),
         "{table}"

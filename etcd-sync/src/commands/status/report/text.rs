@@ -219,12 +219,8 @@ impl Status {
             None if damage.touch == DamageKind::Deleted => format!("{key} ({})", damage.touch),
             None => format!("{key} ({}, by an unknown writer)", damage.touch),
         });
-        let text = listed_names.collect::<Vec<_>>().join(", ");
-        match keys.len().saturating_sub(DAMAGED_KEYS_SHOWN) {
-            _ if keys.is_empty() => None,
-            0 => Some(text),
-            others => Some(format!("{text}, and {others} more")),
-        }
+        (!keys.is_empty())
+            .then(|| common_text::first(&Vec::from_iter(listed_names), keys.len() as u64, DAMAGED_KEYS_SHOWN))
     }
 
     fn approval_text(&self, request: &ApprovalRequest) -> String {

@@ -1,6 +1,5 @@
 //! The plan and the refusals of `etcd-sync undo --reclaim`.
 
-use common_text::style::Palette;
 use common_text::{UnixMs, moment, wrap};
 use etcd_sync_model::promotion::{LOSE_ITS_WRITES, Objection, SERVES_NOTHING};
 use serde::Serialize;
@@ -8,6 +7,7 @@ use serde::Serialize;
 use crate::kubernetes::volumes::plan::Cordons;
 use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
+use crate::output::{CommandReport, palette, to_json};
 
 /// A demoted cluster that becomes the primary again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,7 @@ pub struct ReclaimPlan {
     pub reclaimed_at_ms: Option<UnixMs>,
     /// The nodes of the demoted cluster.
     pub cordons: Cordons,
+    pub is_done: bool,
 }
 
 /// The reason why nothing is reclaimed.
@@ -50,7 +51,7 @@ impl ReclaimPlan {
     }
 
     /// The loss and the effect, shown before the confirmation.
-    pub fn text(&self) -> String {
+    pub fn plan_text(&self) -> String {
         let [reclaimed, lost] = self.labels();
         let run = &self.run;
         let loss = format!(
@@ -62,7 +63,7 @@ impl ReclaimPlan {
         paragraph(&heading) + &wrap(&loss, "", "      ") + &paragraph(&caution)
     }
 
-    pub fn result_text(&self, palette: Palette) -> String {
+    fn result_text(&self) -> String {
         let status = match self.reclaimed_at_ms {
             None => format!("{} is the primary again, and has no standby.", self.labels()[0]),
             Some(at_ms) => format!(
@@ -72,19 +73,7 @@ impl ReclaimPlan {
                 moment(at_ms)
             ),
         };
-        format!("\n{}{}", paragraph(&status), ManualTask::text(&self.tasks(), palette))
-    }
-
-    /// The document of a dry run or, with `is_done`, of the result.
-    pub fn json(&self, is_done: bool) -> PlanJson<'_> {
-        PlanJson {
-            reclaimed: is_done,
-            primary: &self.reclaimed,
-            reclaimed_earlier_at_ms: self.reclaimed_at_ms,
-            overridden_run: &self.run,
-            loss: LossJson { cluster: &self.lost, since_run: &self.run, known: false },
-            left_to_you: if is_done { self.tasks() } else { Vec::new() },
-        }
+        format!("\n{}{}", paragraph(&status), ManualTask::text(&self.tasks(), palette()))
     }
 
     fn tasks(&self) -> Vec<ManualTask> {
@@ -106,10 +95,27 @@ impl ReclaimPlan {
     }
 }
 
+impl CommandReport for ReclaimPlan {
+    fn text(&self) -> String {
+        if self.is_done { self.result_text() } else { String::new() }
+    }
+
+    fn json(&self) -> serde_json::Value {
+        to_json(PlanJson {
+            reclaimed: self.is_done,
+            primary: &self.reclaimed,
+            reclaimed_earlier_at_ms: self.reclaimed_at_ms,
+            overridden_run: &self.run,
+            loss: LossJson { cluster: &self.lost, since_run: &self.run, known: false },
+            left_to_you: if self.is_done { self.tasks() } else { Vec::new() },
+        })
+    }
+}
+
 /// The JSON document of `undo --reclaim`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PlanJson<'a> {
+struct PlanJson<'a> {
     reclaimed: bool,
     primary: &'a str,
     reclaimed_earlier_at_ms: Option<UnixMs>,
