@@ -1,6 +1,6 @@
 //! Background reads that supply data to a session or end it.
 
-use common_etcd::Error;
+use common_etcd::{Error, Etcd};
 use etcd_sync_config::ApiServers;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::paused::{Paused, Skew};
@@ -11,13 +11,12 @@ use etcd_sync_pair::api_server::standby_served_versions;
 use etcd_sync_pair::cluster::prefixes::holds_usual_kubernetes;
 use etcd_sync_pair::copy::skew::SkewReader;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::links::demoted_source;
+use etcd_sync_pair::record::links::{demoted_source, standby_links};
 use etcd_sync_pair::record::role::role;
-use etcd_sync_session::Ended;
+use etcd_sync_session::{Ended, SessionRefusal};
 use tracing::{debug, warn};
 
 use crate::health::Health;
-use crate::role::loop_refusal;
 
 /// Unwraps the KMS data keys of `values`, and finds the CRDs that must not be written.
 pub(super) async fn prepare(skew: &SkewReader, side: Side, values: &[KeyValue]) -> Result<Paused, Error> {
@@ -55,6 +54,12 @@ pub(super) async fn check_primary_role(pair: &Pair, health: &Health) -> Option<E
     }
     let refusal = loop_refusal(&pair.primary).await;
     refusal.inspect_err(|error| debug!(%error, "cannot read the primary's role or pairs")).ok()?.map(Ended::Refused)
+}
+
+/// The refusal of a primary that is a standby itself.
+pub(super) async fn loop_refusal(primary: &Etcd) -> Result<Option<SessionRefusal>, Error> {
+    let links = standby_links(primary).await?;
+    Ok((!links.is_empty()).then(|| SessionRefusal::PrimaryIsStandby { links: links.join(", ") }))
 }
 
 /// Records and logs whether a switchover to another standby has demoted the primary. Replication continues, because the

@@ -1,6 +1,6 @@
 //! Records the standby's role, the link's scope and the primary's addresses, after the preflight and before the first write.
 
-use common_etcd::{Error, Etcd};
+use common_etcd::Etcd;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
 use etcd_sync_core::link::fence::Fence;
@@ -11,11 +11,12 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::preflight::overlap_failure;
 use etcd_sync_pair::record::addresses::completed;
 use etcd_sync_pair::record::identity;
-use etcd_sync_pair::record::links::{Link, others, overlap, standby_links};
-use etcd_sync_session::{SessionRefusal, init_role};
+use etcd_sync_pair::record::links::{Link, others, overlap};
+use etcd_sync_session::init_role;
 use tracing::info;
 
 use super::drive::SessionOutcome;
+use super::probes::loop_refusal;
 
 /// Creates the role if there is none (`no_role`), and records a new scope or new addresses. It then checks again for loops
 /// and overlaps, because two links that start together can both pass the first check.
@@ -56,12 +57,6 @@ pub(super) async fn record_role_and_scope(
         return Err(refusal.into());
     }
     refuse_overlap(standby, keys, scope).await
-}
-
-/// The refusal of a primary that is a standby itself.
-pub(super) async fn loop_refusal(primary: &Etcd) -> Result<Option<SessionRefusal>, Error> {
-    let links = standby_links(primary).await?;
-    Ok((!links.is_empty()).then(|| SessionRefusal::PrimaryIsStandby { links: links.join(", ") }))
 }
 
 /// Logs the standby's other links, which share its role.
