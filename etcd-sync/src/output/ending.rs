@@ -13,10 +13,8 @@ use super::Refused;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandOutcome {
     Success,
-    /// The command found differences, or did not finish its work.
+    /// The command found differences, did not finish its work, or returned a [`Refused`] error.
     Differences,
-    /// The command refused. Commands return a [`Refused`] error, from which the reporter derives this.
-    Refused,
     /// A check failed.
     Failed,
     /// The command finished, but the operator must act at once.
@@ -34,7 +32,7 @@ impl From<CommandOutcome> for ExitCode {
     fn from(outcome: CommandOutcome) -> ExitCode {
         match outcome {
             CommandOutcome::Success => ExitCode::SUCCESS,
-            CommandOutcome::Differences | CommandOutcome::Refused => ExitCode::from(1),
+            CommandOutcome::Differences => ExitCode::from(1),
             CommandOutcome::Failed => ExitCode::from(EXIT_FAILURE),
             CommandOutcome::ActionRequired => ExitCode::from(3),
         }

@@ -74,7 +74,7 @@ impl Reporter {
             if let Some(advice) = advice.filter(|_| explains_on_stderr) {
                 write_to_stderr(&format!("\n{}", advice.text()));
             }
-            return Ok(CommandOutcome::Refused);
+            return Ok(CommandOutcome::Differences);
         }
         match (result, advice) {
             (Err(_), _) if !explains_on_stderr => Ok(CommandOutcome::Failed),
