@@ -4,6 +4,7 @@ use anyhow::{Result, bail};
 use etcd_sync_model::journal::{Command, PlannedStep, Run, State, Step, loss_report};
 use etcd_sync_pair::cluster::space::SpaceEstimate;
 use etcd_sync_pair::migrate::move_roles;
+use tokio::sync::Notify;
 
 use super::execute::{AttemptResult, PreparedRun};
 use super::plan::{SwitchRefusal, has_urgent_tasks, leased_keys_warning, run_report};
@@ -91,15 +92,17 @@ impl CheckedSwitch<'_> {
         let executor = context.executor(report.run.command);
         let id = self.prepared.run.id.clone();
         let is_demoted = self.prepared.run.command == Command::Switchover || stops_primary(&self.prepared.run);
+        let ended = Notify::new();
         let attempt = async {
             let result = executor.execute(self.prepared, &mut self.steps).await;
             context.promoted.notify_one();
+            ended.notify_one();
             result
         };
         let guard_old_primary = async {
             if is_demoted {
                 context.promoted.notified().await;
-                guard_demoted(context, &id).await;
+                guard_demoted(context, &id, &ended).await;
             }
         };
         let AttemptResult { run, .. } = tokio::join!(Box::pin(attempt), guard_old_primary).0?;

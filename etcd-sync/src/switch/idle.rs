@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use anyhow::Result;
 use axum::http::Uri;
-use common_etcd::{Etcd, WatchMessage};
+use bytes::Bytes;
+use common_etcd::{Error, Etcd, WatchMessage};
 use common_kms::Encryption;
 use common_kube::ApiServer;
 use common_runtime::clock::now_ms;
 use common_runtime::countdown::Countdown;
 use common_runtime::retry;
 use common_text::{moment, span};
-use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision, printable};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision, printable};
 use etcd_sync_pair::api_server::is_responding;
 use etcd_sync_pair::cluster::api_servers::{EndpointLease, GRACE_SECONDS, endpoint_leases, is_running_below};
+use etcd_sync_pair::cluster::changes::without_leased;
 use futures_util::future::join_all;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -28,6 +30,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 /// connections.
 const IDLE_TIME_IF_STOPPED: Duration = Duration::from_secs(3);
 pub const IDLE_TIME: Duration = Duration::from_secs(15);
+
+/// The directory of Kubernetes Events, relative to the prefix.
+const EVENTS: &[u8] = b"events/";
 
 const WAITING: &str = "no write may arrive for another";
 
@@ -103,7 +108,7 @@ pub async fn await_idle(
         let first_revision = *first_revision.get_or_insert(from);
         // Any API server that runs has one, whichever node it is on. If they cannot be read, one may exist.
         let may_have_servers = !endpoint_leases(etcd, prefixes).await.is_ok_and(|leases| leases.is_empty());
-        let mut watch = etcd.watch_ranges_with_previous(ranges, from + 1).await?;
+        let mut watch = etcd.watch_ranges(ranges, from + 1).await?;
         let began = Instant::now();
         // The watch has delivered everything up to `seen`. `head` is the revision at the end of the idle time.
         let mut seen = from;
@@ -128,15 +133,16 @@ pub async fn await_idle(
                 return Ok(Ok(head));
             }
             match timeout_at(if head.is_some() { deadline } else { idle_at.min(deadline) }, watch.next()).await {
-                Ok(Ok(WatchMessage::Events { events, previous, complete })) => {
-                    let counts = |(index, event): &(usize, &Event)| {
-                        let previous = previous.get(*index).and_then(Option::as_ref);
-                        ranges.iter().any(|range| range.contains(event.key())) && !is_expiry(event, previous, prefixes)
-                    };
-                    if let Some((_, event)) = events.iter().enumerate().rfind(counts) {
-                        break Some(event.key().clone());
-                    }
+                Ok(Ok(WatchMessage::Events { events, complete, .. })) => {
                     seen = events.last().map_or(seen, |event| event.revision() - Revision::from(!complete));
+                    match find_write(etcd, events, ranges, prefixes).await {
+                        Ok(None) => {}
+                        Ok(written) => break written,
+                        Err(error) => {
+                            timed_out.last = Some(format!("it cannot be read: {error}"));
+                            break None;
+                        }
+                    }
                 }
                 Ok(Ok(WatchMessage::Progress { revision })) => seen = seen.max(revision),
                 Err(_) if head.is_none() && Instant::now() >= idle_at => {}
@@ -177,11 +183,27 @@ impl IdleTimeout {
     }
 }
 
-/// Whether a plain key has ended with its lease, which needs no writer. The end of an API server's lease starts the wait
-/// again, because it may then be shorter.
-fn is_expiry(event: &Event, previous: Option<&KeyValue>, prefixes: &[&str]) -> bool {
-    let is_plain = !prefixes.iter().any(|prefix| event.key().starts_with(prefix.as_bytes()));
-    is_plain && matches!(event, Event::Delete { .. }) && previous.is_some_and(|kv| kv.lease != 0)
+/// Finds the key of an event that shows a writer. Plain keys end with their leases without one, and Events keep expiring
+/// for an hour. The end of an API server's lease counts, because the wait may then be shorter.
+async fn find_write(
+    etcd: &Etcd,
+    events: Vec<Event>,
+    ranges: &[KeyRange],
+    prefixes: &[&str],
+) -> Result<Option<Bytes>, Error> {
+    let mut plain_deletions = Vec::new();
+    for event in events.into_iter().rev() {
+        if !ranges.iter().any(|range| range.contains(event.key())) {
+            continue;
+        }
+        let is_deletion = matches!(event, Event::Delete { .. });
+        match prefixes.iter().find_map(|prefix| event.key().strip_prefix(prefix.as_bytes())) {
+            Some(relative) if is_deletion && relative.starts_with(EVENTS) => {}
+            None if is_deletion => plain_deletions.push(event),
+            _ => return Ok(Some(event.key().clone())),
+        }
+    }
+    Ok(without_leased(etcd, plain_deletions).await?.first().map(|event| event.key().clone()))
 }
 
 /// Whether the API server sends any response. `None` if it cannot be asked, or if it does not respond through a proxy.

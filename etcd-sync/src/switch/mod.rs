@@ -82,6 +82,8 @@ pub struct Context<'a> {
     platform_error: Option<String>,
     /// Signals that the standby may have been promoted, so that the old primary gets its guards beside the later steps.
     promoted: Notify,
+    /// Signals the end of the activation.
+    activated: Notify,
     /// The start of the command.
     started_ms: UnixMs,
 }
@@ -137,6 +139,7 @@ impl<'a> Context<'a> {
             distribution: distribution.unwrap_or_default(),
             platform_error,
             promoted: Notify::new(),
+            activated: Notify::new(),
             started_ms,
         })
     }

@@ -10,12 +10,14 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::Compare;
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_model::recovery::dependents::{ObjectId, Ownership};
 use futures_util::TryStreamExt;
 use tracing::info;
 
 use crate::cluster::read::{Scan, get_existing};
+use crate::guards::Guards;
 use crate::pair::Pair;
 use crate::saved::write::save_for_run;
 
@@ -40,8 +42,8 @@ pub struct Removal {
     pub removed: HashSet<Bytes>,
     /// The key gets the primary's value. Its object disappears if that has another UID.
     pub replaced: HashSet<Bytes>,
-    /// The UIDs of the Pods that end.
-    pub pods: HashSet<String>,
+    /// The pods end that the rules of the search's scope block.
+    pub ends_pods: bool,
 }
 
 /// The effect of replacing objects with others of the same name.
@@ -119,13 +121,15 @@ impl Dependents<'_> {
     async fn read_ownership(self, removal: &Removal) -> Result<(Ownership, Vec<ObjectId>, HashSet<String>), Error> {
         let Dependents { pair, scope, encryption } = self;
         let is_object = |key: &Bytes| scope.object_key(key).is_some();
-        if removal.pods.is_empty() && !removal.removed.iter().chain(&removal.replaced).any(is_object) {
+        if !removal.ends_pods && !removal.removed.iter().chain(&removal.replaced).any(is_object) {
             return Ok(Default::default());
         }
         let skipped = SKIPPED.map(|directory| scope.ranges_below(directory)).concat();
         let ranges = Vec::from_iter(scope.ranges_below("").iter().flat_map(|range| range.without(&skipped)));
         let mut ownership = Ownership::default();
-        let mut removed = removal.pods.clone();
+        let mut removed = HashSet::new();
+        // Few Pods own anything, so only those are read.
+        let mut owning_pods = BTreeSet::new();
         let mut replaced = Vec::new();
         let mut pages = Scan::objects(&pair.standby, encryption, ranges, PAGE);
         while let Some(page) = pages.next().await? {
@@ -135,10 +139,15 @@ impl Dependents<'_> {
                     removed.insert(header.uid);
                 } else if content::cluster_specific_reason(scope.profiles(), &header).is_none() {
                     ownership.add(&kv.key, &header);
+                    for pod in header.owners.iter().filter(|owner| removal.ends_pods && owner.kind == "Pod") {
+                        owning_pods.extend(Kinds::default().keys_of(scope, pod, &kv.key));
+                    }
                     replaced.extend(removal.replaced.contains(&kv.key).then(|| ObjectId::new(&kv.key, &header)));
                 }
             }
         }
+        let pods = Guards::new(&pair.standby, &pair.keys, encryption, scope).pods(scope);
+        removed.extend(pods.unwanted_uids(Vec::from_iter(owning_pods)).await?);
         Ok((ownership, replaced, removed))
     }
 

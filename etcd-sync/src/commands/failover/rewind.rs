@@ -104,7 +104,7 @@ async fn read_facts(
     run.set_account(account);
     let text = format!("\n{}", rewind_text::text(&plan, target));
     let lasting_writers = match steps.writers {
-        Some(flags) => Box::pin(steps::lasting_writers(context, flags)).await?,
+        Some(flags) => Box::pin(steps::lasting_writers(context, flags, &mut Default::default())).await?,
         None => None,
     };
     Ok(FailoverFacts {

@@ -27,7 +27,7 @@ use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
 use crate::switch::preflight::run_switchover_preflight;
 use crate::switch::role::ending_pods;
-use crate::switch::steps::{self, SwitchKind, SwitchSteps};
+use crate::switch::steps::{self, SharedVolumes, SwitchKind, SwitchSteps};
 use crate::switch::{CheckedSwitch, Context, SwitchReport, facts, prepare_switch, refusal_effect};
 
 /// Runs the checks, shows the plan, and executes the steps. Exits with 1 if refused or if a step fails.
@@ -67,12 +67,13 @@ impl<'a> Operation for Switchover<'a> {
             direction::check_not_reclaimed(&context.pair, &prepared.run.id).await?;
         }
         let mut incremental = Box::default();
+        let mut volumes = SharedVolumes::default();
         let mut facts = None;
         if !steps::is_promoted(context, &prepared.run).await? {
-            facts = Some(Box::pin(self.read_facts(&mut prepared.run, &mut incremental)).await?);
+            facts = Some(Box::pin(self.read_facts(&mut prepared.run, &mut incremental, &mut volumes)).await?);
         }
         let findings = facts.as_ref().map(|facts| facts.findings.clone());
-        let steps = SwitchSteps::new(context, findings, SwitchKind::Switchover { flags, incremental });
+        let steps = SwitchSteps::new(context, findings, SwitchKind::Switchover { flags, incremental, volumes });
         Ok((CheckedSwitch { prepared, steps }, facts))
     }
 
@@ -107,7 +108,12 @@ impl<'a> Operation for Switchover<'a> {
 
 impl Switchover<'_> {
     /// Runs the preflight. If it passes, adds the loss to `run`, and starts to follow the changes in `incremental`.
-    async fn read_facts(&self, run: &mut Run, incremental: &mut IncrementalComparison) -> Result<SwitchoverFacts> {
+    async fn read_facts(
+        &self,
+        run: &mut Run,
+        incremental: &mut IncrementalComparison,
+        volumes: &mut SharedVolumes,
+    ) -> Result<SwitchoverFacts> {
         let Switchover { context, flags, .. } = *self;
         let Context { config, procedure, pair, scope, encryption, .. } = context;
         facts::check_api_server(context).await?;
@@ -137,7 +143,7 @@ impl Switchover<'_> {
             *incremental = IncrementalComparison::start(context, preflight.base, primary_bytes);
         }
         facts.members_behind_kube_vip = virtual_ip::members_behind_kube_vip(context).await?;
-        facts.lasting_writers = Box::pin(steps::lasting_writers(context, &flags.writers)).await?;
+        facts.lasting_writers = Box::pin(steps::lasting_writers(context, &flags.writers, volumes)).await?;
         if flags.writers.mark_primary_demoted {
             let all = Box::pin(DemotedPair::all(pair, scope, encryption)).await;
             for DemotedPair { pair, scope, rules } in all.context("the pairs of the two clusters cannot be read")? {

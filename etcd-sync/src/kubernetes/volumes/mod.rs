@@ -1,6 +1,7 @@
 //! Finds the pods and cordons that a change of roles leaves behind. A failed read gives an unknown result, and never
 //! fails the command.
 
+pub mod follower;
 pub mod plan;
 pub mod reader;
 

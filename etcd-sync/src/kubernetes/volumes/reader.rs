@@ -1,5 +1,6 @@
 //! Reads the pods that use volumes, and the cordoned nodes. It uses etcd, because the API servers may be stopped.
 
+use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
@@ -11,7 +12,7 @@ use etcd_sync_pair::cluster::pod_families::visit_families;
 use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::pair::Pair;
 
-use super::plan::{Claims, Cordons, NODES, add_pod, is_replica_without_claims};
+use super::plan::{Claims, Cordons, NODES, PodsByKey, is_replica_without_claims};
 
 /// The volumes or nodes in the first request.
 const PAGE: i64 = 200;
@@ -41,23 +42,29 @@ impl VolumeReader<'_> {
 
     /// The claims of the primary's synchronized volumes, which may not wait on the standby yet.
     pub async fn primary_claims(self, pair: &Pair) -> Result<Claims, Error> {
-        let keyring = &self.encryption.keyring;
-        let kinds = Kinds::default();
         let mut claims = Claims::default();
-        let add = |volume: KeyValue| {
-            if self.scope.in_scope(&volume.key) && !content::is_filtered(self.scope, &kinds, keyring, &volume) {
-                claims.add_volume(keyring, &volume);
-            }
-        };
+        let add = |volume: KeyValue| self.add_if_synchronized(&mut claims, &volume);
         self.for_each(&pair.primary, self.scope.ranges_below(VOLUMES), add).await?;
         Ok(claims)
     }
 
+    pub(super) fn add_if_synchronized(self, claims: &mut Claims, volume: &KeyValue) {
+        let keyring = &self.encryption.keyring;
+        if self.scope.in_scope(&volume.key) && !content::is_filtered(self.scope, &Kinds::default(), keyring, volume) {
+            claims.add_volume(keyring, volume);
+        }
+    }
+
     /// The pods of a cluster that may use these claims. They are unknown if the etcd user may not read pods.
     pub async fn pods(self, etcd: &Etcd, claims: &Claims) -> Result<VolumePods, Error> {
-        let mut pods = VolumePods::default();
-        let add = |pod: KeyValue| add_pod(&mut pods, &self.encryption.keyring, claims, &pod);
-        let scan = Scan::objects(etcd, self.encryption, self.pod_ranges(claims), PODS_PAGE);
+        Ok(self.pods_near(etcd, claims, claims).await?.list())
+    }
+
+    /// Like [`VolumeReader::pods`], but only in the namespaces of the claims `near`.
+    pub(super) async fn pods_near(self, etcd: &Etcd, claims: &Claims, near: &Claims) -> Result<PodsByKey, Error> {
+        let mut pods = PodsByKey::default();
+        let add = |pod: KeyValue| pods.set(&self.encryption.keyring, claims, &pod);
+        let scan = Scan::objects(etcd, self.encryption, self.pod_ranges(near), PODS_PAGE);
         let outcome = Box::pin(scan.for_each_unordered(add)).await;
         finish(pods, outcome)
     }
@@ -66,13 +73,13 @@ impl VolumeReader<'_> {
     /// forecast, although a webhook could have added a claim to another replica.
     pub async fn likely_pods(self, etcd: &Etcd, claims: &Claims) -> Result<VolumePods, Error> {
         let keyring = &self.encryption.keyring;
-        let mut pods = VolumePods::default();
+        let mut pods = PodsByKey::default();
         let add = |pod: &KeyValue| {
-            add_pod(&mut pods, keyring, claims, pod);
+            pods.set(keyring, claims, pod);
             !is_replica_without_claims(keyring, pod)
         };
         let outcome = Box::pin(visit_families(etcd, self.encryption, self.pod_ranges(claims), |_| true, add)).await;
-        finish(pods, outcome)
+        Ok(finish(pods, outcome)?.list())
     }
 
     pub async fn cordons(self, etcd: &Etcd) -> Result<Cordons, Error> {
@@ -95,13 +102,12 @@ impl VolumeReader<'_> {
     }
 }
 
-/// Sorts the pods that a read has found. They are incomplete if it was denied.
-fn finish(mut found: VolumePods, outcome: Result<(), Error>) -> Result<VolumePods, Error> {
+/// The pods that a read has found. They are incomplete if it was denied.
+fn finish(mut found: PodsByKey, outcome: Result<(), Error>) -> Result<PodsByKey, Error> {
     match outcome {
         Ok(()) => {}
-        Err(Error::PermissionDenied { .. }) => found.incomplete = true,
+        Err(Error::PermissionDenied { .. }) => drop(found.0.insert(Bytes::new(), VolumePods::unknown())),
         Err(error) => return Err(error),
     }
-    found.pods.sort_by(|one, other| (&one.namespace, &one.name).cmp(&(&other.namespace, &other.name)));
     Ok(found)
 }

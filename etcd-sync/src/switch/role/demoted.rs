@@ -1,6 +1,7 @@
 //! Guards a demoted primary, so that nothing acts there if its API servers return before the rejoin.
 
 use std::slice::from_ref;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use common_kms::Encryption;
@@ -13,11 +14,15 @@ use etcd_sync_pair::dependents::{Dependents, Removal};
 use etcd_sync_pair::guards::{DemotedPair, Guards};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::addresses::completed;
-use futures_util::future::join_all;
-use tracing::warn;
+use futures_util::future::{FutureExt, join_all};
+use tokio::time::sleep;
+use tracing::{info, warn};
 
 use super::standby::stop_programs;
 use crate::switch::retry::with_retries;
+
+/// The pause between two looks at the new primary's pod block.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The operations on `pair.primary` while it has a demotion mark.
 #[derive(Clone, Copy)]
@@ -29,18 +34,34 @@ pub struct DemotedPrimary<'a> {
 
 impl DemotedPrimary<'_> {
     /// Sets the guards of all pairs, after the promotion of `run`. Their keys are out of scope, so none counts as a lost
-    /// write.
-    pub async fn guard(&self, demoted: &ClusterSnapshot, run: &str) -> Result<()> {
+    /// write. Only the gate and the block are set before `released` completes, because the rest reads every Pod.
+    pub async fn guard(&self, demoted: &ClusterSnapshot, run: &str, released: impl Future<Output = ()>) -> Result<()> {
         let DemotedPrimary { config, pair, encryption } = *self;
         let fence = &role_unchanged(&pair.keys, demoted.role_entry.as_ref());
         let read = || async { Ok(Box::pin(DemotedPair::all(pair, &config.scope, encryption)).await?) };
         let all = with_retries(read).await?;
+        let released = released.shared();
+        let guard = |one| Box::pin(self.guard_pair(one, fence, run, released.clone()));
         // A failure of one pair must not leave the others without guards.
-        join_all(all.iter().map(|one| Box::pin(self.guard_pair(one, fence, run)))).await.into_iter().collect()
+        join_all(all.iter().map(guard)).await.into_iter().collect()
+    }
+
+    /// Waits until the new primary has no pod block.
+    pub async fn await_successors_pods(&self) {
+        let guards = Guards::new(&self.pair.standby, &self.pair.keys, self.encryption, &self.config.scope);
+        while guards.has_whole_block().await.unwrap_or(true) {
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// The objects that the ending pods own are saved first.
-    async fn guard_pair(&self, demoted: &DemotedPair, fence: &Compare, run: &str) -> Result<()> {
+    async fn guard_pair(
+        &self,
+        demoted: &DemotedPair,
+        fence: &Compare,
+        run: &str,
+        released: impl Future<Output = ()>,
+    ) -> Result<()> {
         let DemotedPair { pair, scope: settings, rules } = demoted;
         let encryption = self.encryption;
         let pair = &pair.reversed();
@@ -48,9 +69,11 @@ impl DemotedPrimary<'_> {
         let scope = &guards.scope_for(settings, rules).await?;
         with_retries(|| guards.record_prefixes(from_ref(fence))).await?;
         with_retries(|| Box::pin(guards.set_objects(scope, from_ref(fence)))).await?;
-        let mut removal = Removal::default();
-        let pods = guards.pods(scope);
-        pods.for_each_unwanted(|pod| removal.pods.extend(pod.header().map(|header| header.uid.clone()))).await?;
+        released.await;
+        let removal = Removal { ends_pods: guards.pods(scope).has_unwanted().await?, ..Removal::default() };
+        if removal.ends_pods {
+            info!("ending the old primary's pods");
+        }
         Box::pin(Dependents { pair, scope, encryption }.save(&removal, fence, run)).await?;
         stop_programs(settings, pair, encryption, rules, fence.clone()).await
     }

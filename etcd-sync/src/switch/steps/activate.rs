@@ -15,6 +15,7 @@ pub async fn activate(context: &Context<'_>) -> Result<StepOutcome> {
     let Context { pair, encryption, .. } = context;
     context.promoted.notify_one();
     let done = context.become_primary().activate().await?;
+    context.activated.notify_one();
     let left =
         other_links_to_activate(pair, encryption).await.context("the waiting objects of other pairs cannot be read")?;
     let details = done.details(left.clone());

@@ -14,6 +14,7 @@ use etcd_sync_pair::migrate::RoleError;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::role_change::{commit, migrated};
 use etcd_sync_pair::record::snapshot::read_snapshot;
+use tokio::sync::Notify;
 use tracing::warn;
 
 use crate::switch::flags::WriterFlags;
@@ -128,7 +129,20 @@ async fn mark_primary_demoted(pair: &Pair, journal: &Journal) -> Result<StepOutc
 
 /// Guards the old primary, if `run` has demoted it and promoted the standby. Before that, the old primary may have to
 /// serve again, so none of its pods may end. A failure only warns, because the rejoin sets the guards too.
-pub async fn guard_demoted(context: &super::Context<'_>, run: &str) {
+///
+/// The pods end once the new primary's may start, or the attempt has `ended`, so that users do not wait for that traffic.
+pub async fn guard_demoted(context: &super::Context<'_>, run: &str, ended: &Notify) {
+    let demoted = context.demoted_primary();
+    let pods_may_start = async {
+        context.activated.notified().await;
+        demoted.await_successors_pods().await;
+    };
+    let released = async {
+        tokio::select! {
+            () = Box::pin(pods_may_start) => {}
+            () = ended.notified() => {}
+        }
+    };
     let guard = async {
         let record = context.record().await?;
         let is_from_run = record.promotion.get()?.is_some_and(|promotion| promotion.run == run);
@@ -137,7 +151,7 @@ pub async fn guard_demoted(context: &super::Context<'_>, run: &str) {
         }
         let found = read(&context.pair).await?;
         match found.role() {
-            Role::Demoted { token } if token == run => context.demoted_primary().guard(&found, run).await,
+            Role::Demoted { token } if token == run => demoted.guard(&found, run, released).await,
             _ => Ok(()),
         }
     };

@@ -40,6 +40,7 @@ pub use dns::await_lookup_in_pod;
 pub use promote::is_promoted;
 pub use repair::RepairStep;
 pub use rewind::{Planned, Released, RewindSteps, release_rewind};
+pub use volume_pods::SharedVolumes;
 pub use writers::lasting_writers;
 
 /// The state of one attempt of a switch.
@@ -53,7 +54,7 @@ pub struct SwitchSteps<'a> {
 }
 
 pub enum SwitchKind<'a> {
-    Switchover { flags: &'a SwitchoverFlags, incremental: Box<IncrementalComparison> },
+    Switchover { flags: &'a SwitchoverFlags, incremental: Box<IncrementalComparison>, volumes: SharedVolumes },
     Failover { scanner: Box<Scanner<'a>> },
     Rewind(Box<RewindSteps<'a>>),
 }
@@ -145,8 +146,8 @@ impl SwitchKind<'_> {
             (Step::MarkPrimaryDemoted, Switchover { flags, .. }) => {
                 demote::demote(context, &flags.writers, journal).await?
             }
-            (Step::StopWriters, Switchover { flags, .. }) => {
-                writers::stop_writers(context, &flags.writers, journal).await?
+            (Step::StopWriters, Switchover { flags, volumes, .. }) => {
+                writers::stop_writers(context, &flags.writers, volumes, journal).await?
             }
             (Step::MarkPrimaryDemoted | Step::StopWriters, Rewind(rewind)) => {
                 rewind.stop_primary(context, step, journal).await?

@@ -1,58 +1,40 @@
 //! The part of `stop-writers` that finds the primary's pods with volumes.
 
 use anyhow::{Context as _, Result};
-use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_model::journal::VolumePods;
 
-use crate::kubernetes::volumes::plan::Claims;
-use crate::kubernetes::volumes::reader::VolumeReader;
+use crate::kubernetes::volumes::follower::PodFollower;
 use crate::switch::Context;
 use crate::switch::running_writers::unreviewed;
 
-const UNREADABLE: &str = "the primary's volumes cannot be read";
+const UNREADABLE: &str = "the primary's volumes and pods cannot be read";
 
 /// The volumes that the standby will activate. They are read from the primary, because the standby may lack the newest
-/// ones, and before its writers stop, so that the write pause does not grow with their number.
-pub struct SharedVolumes<'a> {
-    context: &'a Context<'a>,
-    claims: Claims,
-    count: i64,
-}
+/// ones.
+#[derive(Default)]
+pub struct SharedVolumes(Option<PodFollower>);
 
-impl<'a> SharedVolumes<'a> {
-    pub async fn read(context: &'a Context<'a>) -> Result<Self> {
-        let count = count_volumes(context).await?;
-        let claims = match count {
-            0 => Claims::default(),
-            _ => reader(context).primary_claims(&context.pair).await.context(UNREADABLE)?,
-        };
-        Ok(SharedVolumes { context, claims, count })
+impl SharedVolumes {
+    /// Reads the volumes and their pods, unless they are followed already. Call it before the writers stop, so that the
+    /// write pause does not grow with their number.
+    pub async fn follow(&mut self, context: &Context<'_>) -> Result<()> {
+        let Context { config, pair, scope, encryption, .. } = context;
+        let activates_volumes = scope.has_kubernetes() && !scope.has_live_volumes();
+        if activates_volumes && self.0.as_mut().is_none_or(PodFollower::has_failed) {
+            self.0 = Some(Box::pin(PodFollower::start(pair, &config.scope, encryption)).await.context(UNREADABLE)?);
+        }
+        Ok(())
     }
 
     /// The pods that use the volumes now, unless they are reviewed.
-    pub async fn pods(&mut self) -> Result<VolumePods> {
-        let context = self.context;
-        if count_volumes(context).await? != self.count {
-            *self = SharedVolumes::read(context).await?;
+    pub async fn pods(&mut self, context: &Context<'_>) -> Result<VolumePods> {
+        if let Some(follower) = &mut self.0
+            && !follower.reaches(context.pair.primary.identity().await.context(UNREADABLE)?.revision).await
+        {
+            self.0 = None;
         }
-        let pods = reader(context).pods(&context.pair.primary, &self.claims).await;
-        let pods = pods.context("the primary's pods cannot be read")?;
+        self.follow(context).await?;
+        let pods = self.0.as_ref().map(PodFollower::pods).unwrap_or_default();
         Ok(unreviewed(pods, &context.config.reviewed))
     }
-}
-
-fn reader<'a>(context: &'a Context<'_>) -> VolumeReader<'a> {
-    VolumeReader { scope: context.scope, encryption: &context.encryption }
-}
-
-/// Counts the primary's volumes. Returns 0 with `--live-volumes`, because the standby then activates none.
-async fn count_volumes(context: &Context<'_>) -> Result<i64> {
-    if context.scope.has_live_volumes() {
-        return Ok(0);
-    }
-    let mut count = 0;
-    for range in context.scope.ranges_below(VOLUMES) {
-        count += context.pair.primary.count(&range).await.context(UNREADABLE)?.0;
-    }
-    Ok(count)
 }

@@ -37,13 +37,18 @@ pub fn plan(flags: Option<&WriterFlags>) -> Action {
 }
 
 /// Runs `--stop-writers-command` or asks the operator to stop the writers, then waits until the primary is idle.
-pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &mut Journal) -> Result<StepOutcome> {
+pub async fn stop_writers(
+    context: &Context<'_>,
+    flags: &WriterFlags,
+    volumes: &mut SharedVolumes,
+    journal: &mut Journal,
+) -> Result<StepOutcome> {
     let WriterFlags { stop_writers_command: command, writers_timeout, .. } = flags;
     let site = Site::primary(context.config);
     let confirm = context.procedure.confirm;
-    let mut volumes = Box::pin(SharedVolumes::read(context)).await?;
+    volumes.follow(context).await?;
     if command.is_none() || !confirm.yes {
-        let pods = Box::pin(volumes.pods()).await?;
+        let pods = volumes.pods(context).await?;
         if !pods.is_empty() {
             instruct(&stop_instructions(&pods, &site));
             // The command stops the API servers without a prompt.
@@ -124,7 +129,7 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
     if leases.may_have_changed(revision) {
         locks = Box::pin(leases.await_abandoned(*writers_timeout)).await?;
     }
-    for writers in [locks, RunningWriters::Pods(Box::pin(volumes.pods()).await?)] {
+    for writers in [locks, RunningWriters::Pods(volumes.pods(context).await?)] {
         if let Some(failure) = clear(context, writers, journal).await? {
             return Ok(failure);
         }
@@ -133,14 +138,18 @@ pub async fn stop_writers(context: &Context<'_>, flags: &WriterFlags, journal: &
 }
 
 /// Finds writers at which the step is bound to fail, because the run is unattended and nothing stops them.
-pub async fn lasting_writers(context: &Context<'_>, flags: &WriterFlags) -> Result<Option<WritersRefusal>> {
+pub async fn lasting_writers(
+    context: &Context<'_>,
+    flags: &WriterFlags,
+    volumes: &mut SharedVolumes,
+) -> Result<Option<WritersRefusal>> {
     let procedure = context.procedure;
     if !procedure.confirm.yes {
         return Ok(None);
     }
     let has_command = flags.stop_writers_command.is_some();
     let is_refused = |writers: &RunningWriters| writers.clearance(&procedure.accept, true) == Clearance::Refused;
-    let mut writers = RunningWriters::lasting_pods(SharedVolumes::read(context).await?.pods().await?, has_command);
+    let mut writers = RunningWriters::lasting_pods(volumes.pods(context).await?, has_command);
     if !is_refused(&writers) && !has_command && !Check::Locks.is_in(&procedure.accept) {
         let plain = WrittenRanges::read(context).await?.plain();
         writers = Leases::find(context, plain).await?.await_abandoned(flags.writers_timeout).await?;

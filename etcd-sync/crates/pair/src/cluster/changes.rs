@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError, WatchMessage};
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
+use futures_util::TryStreamExt;
 
 use super::history_size;
 use super::listing::Listing;
@@ -85,6 +87,33 @@ pub async fn recent_changes(
     watch_in_time(etcd, scope, ranges, revision, etcd.identity().await?.revision, each).await
 }
 
+/// Drops the events of keys that have a lease, and had one before. An event stays if its past is compacted.
+///
+/// A watch with previous values would show the same, but it sends the value of every deleted Pod or Event too.
+pub async fn without_leased(etcd: &Etcd, events: Vec<Event>) -> Result<Vec<Event>, Error> {
+    let depends_on_past = |event: &Event| match event {
+        Event::Put(kv) => kv.lease != 0 && kv.create_revision < kv.mod_revision,
+        Event::Delete { .. } => true,
+    };
+    let read_past = |event: &Event| ReadRange::single(event.key().clone(), true, event.revision() - 1);
+    let mut past = etcd.read_many(events.iter().filter(|event| depends_on_past(event)).map(read_past).collect());
+    let mut kept = Vec::new();
+    for event in events {
+        let is_leased = if depends_on_past(&event) {
+            match past.try_next().await {
+                Err(Error::Compacted { .. }) => false,
+                page => page?.is_some_and(|page| page.kvs.iter().any(|kv| kv.lease != 0)),
+            }
+        } else {
+            matches!(&event, Event::Put(kv) if kv.lease != 0)
+        };
+        if !is_leased {
+            kept.push(event);
+        }
+    }
+    Ok(kept)
+}
+
 async fn watch_in_time(
     etcd: &Etcd,
     scope: &Scope,
@@ -110,27 +139,22 @@ async fn watch(
     head: Revision,
     mut each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
 ) -> Result<(), WatchError> {
-    let mut watch = etcd.watch_ranges_with_previous(ranges, after + 1).await?;
+    let mut watch = etcd.watch_ranges(ranges, after + 1).await?;
     loop {
-        let (events, previous, is_complete) = match watch.next().await? {
+        let (mut events, is_complete) = match watch.next().await? {
             WatchMessage::Progress { revision } if revision >= head => return Ok(()),
             WatchMessage::Progress { .. } => continue,
-            WatchMessage::Events { events, previous, complete } => (events, previous, complete),
+            WatchMessage::Events { events, complete, .. } => (events, complete),
         };
-        for (index, event) in events.iter().enumerate().filter(|(_, event)| scope.in_scope(event.key())) {
-            let previous = previous.get(index).and_then(Option::as_ref);
-            let is_replicated = match event {
-                Event::Put(kv) => kv.lease == 0 || previous.is_some_and(|previous| previous.lease == 0),
-                // The previous value is missing only after a compaction.
-                Event::Delete { .. } => previous.is_none_or(|previous| previous.lease == 0),
-            };
+        let is_last = is_complete && events.last().is_some_and(|event| event.revision() >= head);
+        events.retain(|event| scope.in_scope(event.key()));
+        for event in without_leased(etcd, events).await? {
             let is_deletion = matches!(event, Event::Delete { .. });
-            let change = KeyChange { key: event.key(), is_deletion, revision: event.revision() };
-            if is_replicated && each(change).is_break() {
+            if each(KeyChange { key: event.key(), is_deletion, revision: event.revision() }).is_break() {
                 return Ok(());
             }
         }
-        if is_complete && events.last().is_some_and(|event| event.revision() >= head) {
+        if is_last {
             return Ok(());
         }
     }

@@ -47,7 +47,7 @@ impl UnwantedPodsCache {
         let encryption = &encryption();
         let guards = Guards::new(standby, keys, encryption, scope);
         let scope = &guards.scope_for(scope, &checkpoint.pods).await?;
-        let found = (!guards.pods(scope).unwanted().await?.is_empty()).then_some(Defect::BlockedPods);
+        let found = guards.pods(scope).has_unwanted().await?.then_some(Defect::BlockedPods);
         self.last = Some((Instant::now(), found));
         Ok(found)
     }

@@ -10,6 +10,7 @@ mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
@@ -63,13 +64,55 @@ impl Claims {
         self.by_namespace.keys().map(|namespace| format!("{PODS}{namespace}/")).collect()
     }
 
+    /// Adds other claims, and returns whether one of them is new.
+    pub fn merge(&mut self, other: &Claims) -> bool {
+        let mut has_grown = other.includes_all && !self.includes_all;
+        self.includes_all |= other.includes_all;
+        for (namespace, claims) in &other.by_namespace {
+            let known = self.by_namespace.entry(namespace.clone()).or_default();
+            has_grown |= !claims.is_subset(known);
+            known.extend(claims.iter().cloned());
+        }
+        has_grown
+    }
+
+    /// Whether the pods of a namespace may use these claims.
+    pub fn has_namespace(&self, namespace: &str) -> bool {
+        self.includes_all || self.by_namespace.contains_key(namespace)
+    }
+
     fn contains(&self, namespace: &str, claim: &str) -> bool {
         self.includes_all || self.by_namespace.get(namespace).is_some_and(|claims| claims.contains(claim))
     }
 }
 
+/// The pods that use claims, by their keys. An unreadable Pod has an incomplete entry, and a denied read has one
+/// without a key.
+#[derive(Debug, Default)]
+pub struct PodsByKey(pub BTreeMap<Bytes, VolumePods>);
+
+impl PodsByKey {
+    /// Replaces the entry of a stored Pod.
+    pub fn set(&mut self, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
+        let mut found = VolumePods::default();
+        add_pod(&mut found, keyring, claims, stored);
+        if found.is_empty() {
+            self.0.remove(&stored.key);
+        } else {
+            // A slice would keep the whole response in memory.
+            self.0.insert(Bytes::copy_from_slice(&stored.key), found);
+        }
+    }
+
+    pub fn list(&self) -> VolumePods {
+        let mut pods = Vec::from_iter(self.0.values().flat_map(|entry| entry.pods.iter().cloned()));
+        pods.sort_by(|one, other| (&one.namespace, &one.name).cmp(&(&other.namespace, &other.name)));
+        VolumePods { pods, unnamed: 0, incomplete: self.0.values().any(|entry| entry.incomplete) }
+    }
+}
+
 /// Adds a stored pod if it may use one of the claims now. A terminating pod counts, because it still runs.
-pub fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
+fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
     let Some((header, fields)) = content::header(keyring, stored).zip(Fields::of(keyring, stored)) else {
         found.incomplete = true;
         return;

@@ -186,7 +186,7 @@ impl<'a> RewindSteps<'a> {
         match self.writers {
             None => Ok(SkipReason::PrimaryDown.into()),
             Some(flags) if step == Step::MarkPrimaryDemoted => demote::demote(context, flags, journal).await,
-            Some(flags) => writers::stop_writers(context, flags, journal).await,
+            Some(flags) => writers::stop_writers(context, flags, &mut Default::default(), journal).await,
         }
     }
 

@@ -85,6 +85,26 @@ async fn deleted_pods_need_no_confirmation_and_undo_stops_the_new_ones_before_th
 }
 
 #[tokio::test]
+async fn pods_and_volumes_that_change_while_the_writers_stop_are_found() -> Result<()> {
+    let (link, _daemon) = start_pair().await?;
+    let first = String::from_utf8(link.primary.get(POD).await?.context("no Pod")?.value.to_vec())?;
+    link.primary.put("/registry/pods/late/db-0", first.replace(r#""apps""#, r#""late""#)).await?;
+    put(&link.primary, volume("free", "other-disk", None)).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    let folder = tempfile::tempdir()?;
+    let mut terminal = begin_switchover(&link, folder.path()).await?;
+    ensure!(!terminal.shown().contains("late/db-0"), "{}", terminal.shown());
+
+    link.primary.put("/registry/pods/apps/db-1", first.replace("db-0", "db-1")).await?;
+    put(&link.primary, volume("free", "other-disk", Some(("late", "data", "uid-late")))).await?;
+    terminal.type_line("stopped")?;
+    terminal.wait_for("Type confirmed", WAIT_TIMEOUT).await?;
+    let shown = terminal.shown();
+    ensure!(shown.contains("apps/db-1") && shown.contains("late/db-0"), "{shown}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn unattended_switchover_promotes_only_after_the_pods_are_deleted() -> Result<()> {
     let (link, _daemon) = start_pair().await?;
     let folder = tempfile::tempdir()?;

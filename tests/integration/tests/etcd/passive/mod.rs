@@ -3,6 +3,7 @@
 mod activation;
 mod definitions;
 mod holds;
+mod many_pods;
 mod own_workloads;
 mod pod_block;
 mod pod_endings;

@@ -106,7 +106,7 @@ async fn switch_over() -> Result<Link> {
     start_pods(&link.primary).await?;
     let mut claim = object("v1", "PersistentVolumeClaim", "scratch");
     claim["metadata"]["ownerReferences"] =
-        json!([{"apiVersion": "v1", "kind": "Pod", "name": "pod", "uid": "Pod-pod"}]);
+        json!([{"apiVersion": "v1", "kind": "Pod", "name": "operator", "uid": "Pod-pod"}]);
     link.primary.put("/registry/persistentvolumeclaims/shop/scratch", claim.to_string()).await?;
     let _daemon = stream(&link, &["--run-namespace=shop"]).await?;
     let output = run(&link, "switchover", None, &SWITCHOVER).await?;

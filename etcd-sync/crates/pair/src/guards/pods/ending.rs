@@ -5,8 +5,8 @@ use std::time::Duration;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::holds::Change;
-use etcd_sync_core::link::pods::{PodList, UnwantedPod, is_blocked};
-use etcd_sync_core::scope::pods::PODS;
+use etcd_sync_core::link::pods::{PodList, UnwantedPod};
+use futures_util::{StreamExt, TryStreamExt};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
@@ -21,10 +21,12 @@ const BLOCK_DELAY: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The longest grace period that one attempt waits for.
 const GRACE_SECONDS_MAX: u64 = 120;
-/// The time that a kubelet gets in addition to the grace period.
+/// The time that a kubelet gets in addition to the grace period, and after the last pod that has ended.
 const KUBELET_MARGIN: Duration = Duration::from_secs(20);
 /// Passes in which other clients may change the Pods that are being deleted.
 const TRIES: usize = 5;
+/// The batches that are written while the next ones are read.
+const WRITES_AT_ONCE: usize = 8;
 
 impl Pods<'_> {
     /// Ends the unwanted pods while `fence` is true, and waits until they are gone. The block must be set. Without an
@@ -39,6 +41,7 @@ impl Pods<'_> {
         sleep(BLOCK_DELAY).await;
         let keyring = &self.encryption.keyring;
         let mut deadline = None;
+        let mut fewest = u64::MAX;
         // The agents of the network and the storage end last, because a kubelet needs them to end the other pods.
         let mut ends_agents = false;
         while self.has_api_server().await? {
@@ -50,16 +53,22 @@ impl Pods<'_> {
             } else if pods.is_empty() {
                 ends_agents = true;
                 deadline = None;
+                fewest = u64::MAX;
                 continue;
             }
             if let Some(name) = pods.unreadable {
                 return Err(GuardError::UnreadablePod(name));
             }
-            let deadline = *deadline.get_or_insert_with(|| {
+            // The time counts from the end of a pass, which takes minutes in a large cluster.
+            let deadline = deadline.get_or_insert_with(|| {
                 info!(pods = pods.count, first = pods.first.first(), "waiting for the standby's copied pods to end");
-                began + Duration::from_secs(pods.grace_seconds.min(GRACE_SECONDS_MAX)) + KUBELET_MARGIN
+                Instant::now() + Duration::from_secs(pods.grace_seconds.min(GRACE_SECONDS_MAX)) + KUBELET_MARGIN
             });
-            if began >= deadline {
+            if pods.count < fewest {
+                fewest = pods.count;
+                *deadline = (Instant::now() + KUBELET_MARGIN).max(*deadline);
+            }
+            if began >= *deadline {
                 return Err(GuardError::PodsRunning(pods));
             }
             sleep(POLL_INTERVAL.max(began.elapsed())).await;
@@ -90,19 +99,23 @@ impl Pods<'_> {
     async fn change_each(
         &self,
         fence: &[Compare],
-        is_due: impl Fn(&UnwantedPod) -> bool,
-        write: impl Fn(&UnwantedPod) -> Option<Op>,
+        is_due: impl Fn(&UnwantedPod) -> bool + Sync,
+        write: impl Fn(&UnwantedPod) -> Option<Op> + Sync,
     ) -> Result<(PodList, bool), GuardError> {
         let mut list = PodList::default();
-        let mut is_complete = true;
-        let mut batches = self.batches(PODS, is_blocked);
-        while let Some(mut batch) = batches.next_unwanted().await? {
+        let commit = |mut batch: Vec<UnwantedPod>| {
             batch.retain(&is_due);
             batch.iter().for_each(|pod| list.add(pod));
             let change = |pod: &UnwantedPod| Some(Change::if_unchanged(pod.revision(), write(pod)?));
-            let changes: Vec<Change> = batch.iter().filter_map(change).collect();
-            is_complete &= commit_each(self.etcd, fence, changes).await?;
+            commit_each(self.etcd, fence, batch.iter().filter_map(change).collect())
+        };
+        let batches = self.all_unwanted().err_into::<GuardError>();
+        let mut commits = batches.map_ok(commit).try_buffer_unordered(WRITES_AT_ONCE).boxed();
+        let mut is_complete = true;
+        while let Some(is_applied) = commits.try_next().await? {
+            is_complete &= is_applied;
         }
+        drop(commits);
         Ok((list, is_complete))
     }
 }

@@ -4,7 +4,8 @@ mod ending;
 mod own;
 mod waking;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
+use std::future::ready;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
@@ -15,16 +16,21 @@ use etcd_sync_core::object::{header, pod};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::NAMESPACES;
 use etcd_sync_core::scope::pods::{PODS, WORKLOADS};
+use futures_util::stream::{self, BoxStream, StreamExt, TryChunksError, TryStreamExt};
 
 use super::PAGE;
-use crate::cluster::read::{Scan, get_objects};
+use crate::cluster::read::Scan;
 use crate::pair::Pair;
 
 pub(super) use self::own::may_be_same_object;
 pub use self::waking::Waker;
 
-/// Values that are read at once.
-const VALUES_AT_ONCE: usize = 100;
+/// The keys that are listed at once. Their values arrive in the bounded rounds of [`Etcd::get_many`].
+const KEYS_AT_ONCE: i64 = 10_000;
+/// The objects of one batch. One transaction can change them all.
+const BATCH_OBJECTS: usize = 100;
+
+type Batches<'a, T> = BoxStream<'a, Result<Vec<T>, Error>>;
 
 /// The pods of one cluster. `scope` has the rules that apply to them.
 #[derive(Clone, Copy)]
@@ -34,28 +40,37 @@ pub struct Pods<'a> {
     pub(super) encryption: &'a Encryption,
 }
 
-/// The keys of a directory, a few at a time. It holds one page of keys, and no values.
-struct Batches<'a> {
-    pods: Pods<'a>,
-    pages: Scan<'a>,
-    keys: std::vec::IntoIter<KeyValue>,
-    is_wanted: fn(&Scope, &[u8]) -> bool,
-}
-
 impl<'a> Pods<'a> {
     /// Lists the pods that the block would refuse.
     pub async fn unwanted(&self) -> Result<PodList, Error> {
         let mut list = PodList::default();
-        self.for_each_unwanted(|pod| list.add(pod)).await?;
+        let mut batches = self.all_unwanted();
+        while let Some(batch) = batches.try_next().await? {
+            batch.iter().for_each(|pod| list.add(pod));
+        }
         Ok(list)
     }
 
-    pub async fn for_each_unwanted(&self, mut each: impl FnMut(&UnwantedPod)) -> Result<(), Error> {
-        let mut batches = self.batches(PODS, is_blocked);
-        while let Some(batch) = batches.next_unwanted().await? {
-            batch.iter().for_each(&mut each);
+    /// Whether there is any such pod. The reading stops at the first.
+    pub async fn has_unwanted(&self) -> Result<bool, Error> {
+        let mut batches = self.all_unwanted();
+        while let Some(batch) = batches.try_next().await? {
+            if !batch.is_empty() {
+                return Ok(true);
+            }
         }
-        Ok(())
+        Ok(false)
+    }
+
+    /// The UIDs of the unwanted pods that have one of these keys.
+    pub(crate) async fn unwanted_uids(&self, mut keys: Vec<Bytes>) -> Result<HashSet<String>, Error> {
+        keys.retain(|key| is_blocked(self.scope, key));
+        let mut uids = HashSet::new();
+        let mut batches = self.only_unwanted(self.objects(self.etcd, keys));
+        while let Some(batch) = batches.try_next().await? {
+            uids.extend(batch.iter().filter_map(|pod| Some(pod.header()?.uid.clone())));
+        }
+        Ok(uids)
     }
 
     /// Whether the block would keep a workload from running.
@@ -66,8 +81,8 @@ impl<'a> Pods<'a> {
             header(&plain).ok().is_none_or(|header| pod::wants_pods(&header, &plain))
         };
         for directory in WORKLOADS {
-            let mut workloads = self.batches(directory, is_in_blocked_namespace);
-            while let Some(batch) = workloads.next().await? {
+            let mut workloads = self.directory(directory, is_in_blocked_namespace);
+            while let Some(batch) = workloads.try_next().await? {
                 if batch.iter().any(wants_pods) {
                     return Ok(true);
                 }
@@ -76,41 +91,35 @@ impl<'a> Pods<'a> {
         Ok(false)
     }
 
-    fn batches(&self, directory: &str, is_wanted: fn(&Scope, &[u8]) -> bool) -> Batches<'a> {
-        let pages = Scan::keys(self.etcd, self.scope.ranges_below(directory), PAGE);
-        Batches { pods: *self, pages, keys: Vec::new().into_iter(), is_wanted }
-    }
-}
-
-impl Batches<'_> {
-    async fn next_key(&mut self) -> Result<Option<Bytes>, Error> {
-        loop {
-            if let Some(found) = self.keys.find(|found| (self.is_wanted)(self.pods.scope, &found.key)) {
-                return Ok(Some(found.key));
-            }
-            let Some(page) = self.pages.next().await? else { return Ok(None) };
-            self.keys = page.kvs.into_iter();
-        }
+    fn all_unwanted(self) -> Batches<'a, UnwantedPod> {
+        self.only_unwanted(self.directory(PODS, is_blocked))
     }
 
-    /// The newest values of the next keys, ready to be decrypted.
-    async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
-        let mut keys = Vec::new();
-        while keys.len() < VALUES_AT_ONCE
-            && let Some(key) = self.next_key().await?
-        {
-            keys.push(key);
-        }
-        if keys.is_empty() {
-            return Ok(None);
-        }
-        get_objects(self.pods.etcd, self.pods.encryption, keys).await.map(Some)
+    fn only_unwanted(self, pods: Batches<'a, KeyValue>) -> Batches<'a, UnwantedPod> {
+        let keyring = &self.encryption.keyring;
+        pods.map_ok(move |batch| batch.into_iter().filter_map(|pod| UnwantedPod::of(keyring, pod)).collect()).boxed()
     }
 
-    async fn next_unwanted(&mut self) -> Result<Option<Vec<UnwantedPod>>, Error> {
-        let keyring = &self.pods.encryption.keyring;
-        let batch = self.next().await?;
-        Ok(batch.map(|batch| batch.into_iter().filter_map(|stored| UnwantedPod::of(keyring, stored)).collect()))
+    /// The objects of a directory whose keys are wanted. No other values are read.
+    fn directory(self, directory: &str, is_wanted: fn(&Scope, &[u8]) -> bool) -> Batches<'a, KeyValue> {
+        let pages = Scan::keys(self.etcd, self.scope.ranges_below(directory), KEYS_AT_ONCE);
+        let objects = stream::try_unfold(pages, move |mut pages| async move {
+            let Some(page) = pages.next().await? else { return Ok::<_, Error>(None) };
+            let keys = page.kvs.into_iter().map(|kv| kv.key).filter(|key| is_wanted(self.scope, key));
+            Ok(Some((self.objects(self.etcd, keys.collect()), pages)))
+        });
+        objects.try_flatten().boxed()
+    }
+
+    /// The newest values of the keys that exist in `etcd`, ready to be decrypted.
+    fn objects(self, etcd: &'a Etcd, keys: Vec<Bytes>) -> Batches<'a, KeyValue> {
+        let existing = etcd.get_many(keys, 0).try_filter_map(|found| ready(Ok(found)));
+        let batches = existing.try_chunks(BATCH_OBJECTS).map_err(|TryChunksError(_, error)| error);
+        let unwrap_keys = move |batch: Vec<KeyValue>| async move {
+            self.encryption.unwrap_keys(&batch).await;
+            Ok(batch)
+        };
+        batches.and_then(unwrap_keys).boxed()
     }
 }
 

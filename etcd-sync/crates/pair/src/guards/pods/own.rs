@@ -5,16 +5,19 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::link::pods::{UnwantedPod, is_blocked, is_in_blocked_namespace};
+use etcd_sync_core::link::pods::{UnwantedPod, is_in_blocked_namespace};
 use etcd_sync_core::object::{Header, Owner};
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_core::scope::pods::{ALL_WORKLOADS, PODS};
+use etcd_sync_core::scope::pods::ALL_WORKLOADS;
+use futures_util::TryStreamExt;
 
-use super::{Pods, VALUES_AT_ONCE};
-use crate::cluster::read::get_objects;
+use super::{KEYS_AT_ONCE, Pods};
+use crate::cluster::read::Scan;
 
 /// The levels of owners that are searched for a copy, as from a Job to its CronJob and to an operator's resource.
 const OWNER_LEVELS: usize = 3;
+/// The objects whose headers are compared at once.
+const HEADERS_AT_ONCE: usize = 1_000;
 
 /// An object's header on the standby and on the primary. `None` if it cannot be read.
 type Headers = (Option<Header>, Option<Header>);
@@ -24,8 +27,8 @@ impl Pods<'_> {
     /// A new pair passes no primary: equal UIDs would not show which cluster has the copies.
     pub(in crate::guards) async fn with_own_pods(&self, primary: Option<&Etcd>) -> Result<BTreeSet<Bytes>, Error> {
         let mut found = BTreeSet::new();
-        let mut batches = self.batches(PODS, is_blocked);
-        while let Some(batch) = batches.next_unwanted().await? {
+        let mut batches = self.all_unwanted();
+        while let Some(batch) = batches.try_next().await? {
             // The operator has excluded these namespaces, and may rely on whatever runs there.
             let is_excluded =
                 |key: &Bytes| self.scope.origins().left_behind.contains_key(&*String::from_utf8_lossy(key));
@@ -43,15 +46,15 @@ impl Pods<'_> {
 
     /// The keys of the blocked Namespaces in which a copy would replace another workload.
     pub(in crate::guards) async fn with_replaced_workloads(&self, primary: &Etcd) -> Result<BTreeSet<Bytes>, Error> {
-        let mut workloads = Vec::new();
-        for directory in ALL_WORKLOADS {
-            let mut keys = self.batches(directory, |scope, key| {
-                scope.in_scope(key) && !scope.is_deferred(key) && is_in_blocked_namespace(scope, key)
-            });
-            while let Some(key) = keys.next_key().await? {
-                workloads.extend(content::namespace_key(self.scope, &key).map(|namespace| (namespace, key)));
-            }
-        }
+        let scope = self.scope;
+        let with_namespace = |KeyValue { key, .. }| {
+            let is_replaceable =
+                scope.in_scope(&key) && !scope.is_deferred(&key) && is_in_blocked_namespace(scope, &key);
+            content::namespace_key(scope, &key).filter(|_| is_replaceable).map(|namespace| (namespace, key))
+        };
+        let ranges = ALL_WORKLOADS.map(|directory| scope.ranges_below(directory)).concat();
+        let mut workloads: Vec<(Bytes, Bytes)> =
+            Scan::keys(self.etcd, ranges, KEYS_AT_ONCE).filter_map(with_namespace).await?;
         // In a namespace that is a copy already, another UID only shows a recent change on the primary.
         let namespaces = BTreeSet::from_iter(workloads.iter().map(|(namespace, _)| namespace.clone()));
         let copied = self.on_both(primary, Vec::from_iter(namespaces), is_same_object).await?;
@@ -74,7 +77,7 @@ impl Pods<'_> {
         matches: fn(&Headers) -> bool,
     ) -> Result<HashSet<Bytes>, Error> {
         let mut found = HashSet::new();
-        for some in keys.chunks(VALUES_AT_ONCE) {
+        for some in keys.chunks(HEADERS_AT_ONCE) {
             let (own, mut other) = tokio::try_join!(self.headers(self.etcd, some), self.headers(primary, some))?;
             for (key, header) in own {
                 if other.remove(&key).is_some_and(|other| matches(&(header, other))) {
@@ -115,9 +118,13 @@ impl Pods<'_> {
 
     /// The headers of the keys that exist.
     async fn headers(&self, etcd: &Etcd, keys: &[Bytes]) -> Result<HashMap<Bytes, Option<Header>>, Error> {
-        let found = get_objects(etcd, self.encryption, keys.to_vec()).await?;
         let header = |kv: &KeyValue| (Bytes::copy_from_slice(&kv.key), content::header(&self.encryption.keyring, kv));
-        Ok(found.iter().map(header).collect())
+        let mut headers = HashMap::new();
+        let mut batches = self.objects(etcd, keys.to_vec());
+        while let Some(batch) = batches.try_next().await? {
+            headers.extend(batch.iter().map(header));
+        }
+        Ok(headers)
     }
 }
 
