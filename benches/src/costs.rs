@@ -17,9 +17,9 @@ const CONSTANT_GROWTH_MAX: f64 = 1.2;
 const PRIMARY_BYTES_TO_RAW_MAX: f64 = 1.2;
 const TIME_TO_RAW_MAX: f64 = 1.5;
 
-/// A target is not missed by less than this. It covers noise, and the pair's own record.
+/// A target is not missed by less than this. It covers the pair's own record, and the synchronizer's and monitor's polls.
 const TOLERANCE: Cost =
-    Cost { seconds: 0.1, requests: 10.0, round_trips: 3.0, primary_bytes: 100_000.0, standby_bytes: 0.0 };
+    Cost { seconds: 0.1, requests: 50.0, round_trips: 3.0, primary_bytes: 100_000.0, standby_bytes: 0.0 };
 
 /// One job on one link.
 #[derive(Serialize, Deserialize)]

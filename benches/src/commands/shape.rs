@@ -45,6 +45,7 @@ pub enum Group {
     /// All synchronized keys, including those that wait.
     Scope,
     Waiting,
+    Definitions,
     Pods,
     Leases,
     Helm,
@@ -225,7 +226,8 @@ impl Generator {
         let name = format!("{plural}.{group}");
         let definition = self.object("apiextensions.k8s.io/v1beta1", "CustomResourceDefinition", "", &name);
         let value = definition.json(&mut self.random, spec, 0);
-        self.add(LIVE, key("apiextensions.k8s.io/customresourcedefinitions", &definition), value);
+        let key = key("apiextensions.k8s.io/customresourcedefinitions", &definition);
+        self.add(&[Group::Scope, Group::Definitions], key, value);
     }
 
     fn namespace(&mut self, groups: &[Group], name: &str) {

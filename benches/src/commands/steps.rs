@@ -135,8 +135,10 @@ fn inspections() -> Vec<Step> {
 fn mistakes() -> Vec<Step> {
     let few: &[Work] = &[(ReadValues, Standby, Few)];
     let restore = |name, line, growth, group| {
-        let need = [(ReadValues, Standby, group), (Put, Primary, group)];
-        command(&format!("`rewind restore` of {name}"), line, growth, &[&need])
+        // The synchronizer reads the restored values. Custom objects are checked against their CRDs.
+        let mut need = vec![(ReadValues, Standby, group), (Put, Primary, group), (ReadValues, Primary, group)];
+        need.extend((group == OneOfEachKind).then_some((ReadValues, Primary, Group::Definitions)));
+        command(&format!("`rewind restore` of {name}"), line, growth, &[&need[..]])
     };
     let diff = Action::Command("rewind diff --to={to} --namespace=few", REPORTED);
     let twentieth = "rewind restore --yes --to={to} --credentials=restore --name=sh.helm.release.v1.web.v1";
@@ -200,7 +202,8 @@ fn rewound_failover() -> Vec<Step> {
 
 fn switchover() -> Vec<Step> {
     let activation = &move_waiting(Standby);
-    let switch = Action::Switch("switchover --yes --stop-writers-command=touch {folder}/stopped");
+    // The standby's revisions are not raised.
+    let switch = Action::Switch("switchover --yes --accept=revisions --stop-writers-command=touch {folder}/stopped");
     let pause = Action::Phase(Mark::WritersStopped, Mark::Promoted);
     let release = Action::Phase(Mark::Promoted, Mark::PodsReleased);
     let mut steps = resume();
