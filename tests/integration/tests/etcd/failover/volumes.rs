@@ -93,14 +93,15 @@ async fn pods_and_volumes_that_change_while_the_writers_stop_are_found() -> Resu
     link.await_caught_up(WAIT_TIMEOUT).await?;
     let folder = tempfile::tempdir()?;
     let mut terminal = begin_switchover(&link, folder.path()).await?;
-    ensure!(!terminal.shown().contains("late/db-0"), "{}", terminal.shown());
+    ensure!(!terminal.shown().contains("-n late delete"), "{}", terminal.shown());
 
     link.primary.put("/registry/pods/apps/db-1", first.replace("db-0", "db-1")).await?;
     put(&link.primary, volume("free", "other-disk", Some(("late", "data", "uid-late")))).await?;
     terminal.type_line("stopped")?;
     terminal.wait_for("Type confirmed", WAIT_TIMEOUT).await?;
     let shown = terminal.shown();
-    ensure!(shown.contains("apps/db-1") && shown.contains("late/db-0"), "{shown}");
+    let (_, warning) = shown.split_once("WARNING: these pods").with_context(|| shown.clone())?;
+    ensure!(warning.contains("apps/db-1") && warning.contains("late/db-0"), "{shown}");
     Ok(())
 }
 
