@@ -50,18 +50,14 @@ impl Journal {
             );
         };
         let run = Run::decode(&entry.value)?;
-        let etcd = etcd.clone();
-        let keys = keys.clone();
         let folder = folder.map(Path::to_owned);
-        Ok(Some(Journal { etcd, keys, folder, run, mod_revision: entry.mod_revision }))
+        Ok(Some(Journal { etcd: etcd.clone(), keys: keys.clone(), folder, run, mod_revision: entry.mod_revision }))
     }
 
     /// Stores a new run. Fails if another run is open.
     pub async fn begin(etcd: &Etcd, keys: &StateKeys, folder: Option<&Path>, run: Run) -> Result<Journal> {
-        let etcd = etcd.clone();
-        let keys = keys.clone();
         let folder = folder.map(Path::to_owned);
-        let mut journal = Journal { etcd, keys, folder, run, mod_revision: 0 };
+        let mut journal = Journal { etcd: etcd.clone(), keys: keys.clone(), folder, run, mod_revision: 0 };
         journal.save().await?;
         Ok(journal)
     }

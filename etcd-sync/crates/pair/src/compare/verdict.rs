@@ -6,6 +6,7 @@ use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_core::etcd::kv::{KeyValue, from_printable, printable};
 use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::foreign::Damage;
 use etcd_sync_core::link::state::{Phase, StateKeys};
 use etcd_sync_model::findings::comparison::Comparison;
 use futures_util::TryStreamExt;
@@ -26,7 +27,8 @@ pub async fn remove_arrived(standby: &Etcd, keys: &StateKeys, comparison: &mut C
     }
     let related_keys =
         |key: &Bytes| [key.clone(), keys.waiting_entry(key), keys.local_entry(key), keys.edited_entry(key)];
-    let requests = listed.iter().flat_map(related_keys).map(|key| ReadRange::single(key, true, 0)).collect();
+    let read = |key: Bytes| ReadRange::single(key.clone(), !key.starts_with(&keys.edited_prefix), 0);
+    let requests = listed.iter().flat_map(related_keys).map(read).collect();
     let found: Vec<Option<KeyValue>> =
         standby.read_many(requests).map_ok(|mut page| page.kvs.pop()).try_collect().await?;
     let mut arrived = HashSet::new();
@@ -39,7 +41,9 @@ pub async fn remove_arrived(standby: &Etcd, keys: &StateKeys, comparison: &mut C
         let name = printable(key);
         let has_arrived = if comparison.mismatched_keys.contains(&name) {
             let written = live.iter().chain(waiting).map(|kv| kv.mod_revision).max();
-            written.is_none_or(|revision| revision > comparison.standby_revision.get())
+            // A later write, such as one of the status, does not resolve an edit that is on record as unrepaired.
+            let is_damaged = edited.as_ref().is_some_and(|entry| Damage::decode(&entry.value).is_some());
+            written.is_none_or(|revision| revision > comparison.standby_revision.get() && !is_damaged)
         } else {
             waiting.is_some() || live.as_ref().is_some_and(is_copy)
         };
