@@ -169,8 +169,11 @@ impl Generator {
         self.built_in(LIVE, "replicasets", &set, &spec, &status);
         let spec = self.pod_spec(POD_VARIABLES).bytes(10, "node-1");
         let status = Message::default().bytes(1, "Running").bytes(2, true_condition("Ready"));
+        let mut labels = deployment.labels.clone();
+        labels.push(("pod-template-hash".to_owned(), self.random.suffix(10)));
         for number in 0..REPLICAS {
-            let pod = self.object("v1", "Pod", namespace, &format!("{name}-1-{number}")).owned_by(&set);
+            let mut pod = self.object("v1", "Pod", namespace, &format!("{name}-1-{number}")).owned_by(&set);
+            pod.labels.clone_from(&labels);
             self.built_in(&[Group::Pods], "pods", &pod, &spec, &status);
         }
     }
