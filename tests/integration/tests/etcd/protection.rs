@@ -204,6 +204,10 @@ async fn check_state(faults: &[Fault]) -> Result<()> {
     .await?;
 
     pair.link.primary.kill_all()?;
+    // The leader records its last contact up to five seconds late, and a failover would take that for a new one.
+    if !faults.iter().any(|fault| matches!(fault, Fault::NoSynchronizer | Fault::TwoPrimaries)) {
+        pair.await_record("primary-silence", |_| true).await?;
+    }
     let has_api_server = !faults.contains(&Fault::NoApiServer);
     let (output, mut document) = pair.fail_over(&["--yes"], has_api_server).await?;
     if faults.iter().any(|fault| fault.stops_failover()) {

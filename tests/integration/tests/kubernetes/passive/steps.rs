@@ -2,7 +2,8 @@
 
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{APPS, config_map};
@@ -38,13 +39,20 @@ pub async fn rejoin(sites: &Sites<'_>, primary: Site<'_>, old: Site<'_>) -> Resu
     sites.restart_control_plane(old).await
 }
 
-/// Waits until the standby's API server has all earlier writes of the primary.
+/// Waits until the standby's API server has all earlier writes of the primary, and no copy is running.
 pub async fn await_copies(primary: Site<'_>, standby: Site<'_>) -> Result<()> {
     let mut marker = config_map(APPS, "", &[]);
     marker["metadata"] = json!({"namespace": APPS, "generateName": "marker-"});
     let marker = path(&primary.plane.api().create(&marker).await?)?;
     let has_arrived = || async { Ok(standby.plane.api().get(&marker).await?.is_some()) };
-    await_true("the standby has the last write", WAIT_TIMEOUT, has_arrived).await
+    await_true("the standby has the last write", WAIT_TIMEOUT, has_arrived).await?;
+    // A resync can bring the marker before it ends.
+    await_until("the pair streams", WAIT_TIMEOUT, || async {
+        let stored = standby.etcd.get(&StateKeys::new("default").checkpoint).await?.context("no checkpoint")?;
+        let phase = Checkpoint::decode(&stored.value)?.phase;
+        Ok((phase != Phase::Streaming).then(|| phase.name().to_owned()))
+    })
+    .await
 }
 
 /// Waits until a cluster refuses new pods in a namespace, and says why.
