@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::band::BAND;
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, Output};
@@ -99,8 +99,7 @@ async fn raise_revisions(sites: &Sites<'_>, primary: Site<'_>, standby: Site<'_>
     daemon.wait(WAIT_TIMEOUT).await?;
     let daemon = sites.sync(primary, standby).await?;
     await_until("the copy after the restore has ended", WAIT_TIMEOUT, || async {
-        let keys = StateKeys::new("default");
-        let checkpoint = Checkpoint::decode(&standby.etcd.get(&keys.checkpoint).await?.context("a checkpoint")?.value)?;
+        let checkpoint = standby.checkpoint().await?;
         Ok((checkpoint.phase != Phase::Streaming || checkpoint.seen < StandbyRevision(BAND))
             .then(|| format!("{checkpoint:?}")))
     })

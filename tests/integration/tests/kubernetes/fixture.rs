@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use etcd_sync_core::link::state::{Checkpoint, StateKeys};
 use etcd_sync_harness::bind::{Bind, Key, Zone};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
@@ -31,6 +32,14 @@ pub struct Site<'a> {
     pub address: Ipv4Addr,
     pub plane: &'a ControlPlane,
     pub etcd: &'a Cluster,
+}
+
+impl Site<'_> {
+    /// The checkpoint of the default pair. Fails if this site has none.
+    pub async fn checkpoint(&self) -> Result<Checkpoint> {
+        let stored = self.etcd.get(&StateKeys::new("default").checkpoint).await?.context("no checkpoint")?;
+        Ok(Checkpoint::decode(&stored.value)?)
+    }
 }
 
 /// Both sites and their shared environment.

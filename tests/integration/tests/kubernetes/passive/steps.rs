@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
-use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
+use anyhow::{Result, ensure};
+use etcd_sync_core::link::state::Phase;
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::objects::{APPS, config_map};
@@ -48,8 +48,7 @@ pub async fn await_copies(primary: Site<'_>, standby: Site<'_>) -> Result<()> {
     await_true("the standby has the last write", WAIT_TIMEOUT, has_arrived).await?;
     // A resync can bring the marker before it ends.
     await_until("the pair streams", WAIT_TIMEOUT, || async {
-        let stored = standby.etcd.get(&StateKeys::new("default").checkpoint).await?.context("no checkpoint")?;
-        let phase = Checkpoint::decode(&stored.value)?.phase;
+        let phase = standby.checkpoint().await?.phase;
         Ok((phase != Phase::Streaming).then(|| phase.name().to_owned()))
     })
     .await
