@@ -244,11 +244,16 @@ soak-git: etcd-3.6 require-dist static
 soak-checkout:
 	$(MAKE) install demo demo-catalog DESTDIR='$(CURDIR)/target/installed'
 
+# The release that the parts first-sync and load also measure: 0.7.0. If this is empty, they measure none.
+comma := ,
+BENCH_RELEASE ?= $(if $(filter first-sync load,$(subst $(comma), ,$(or $(BENCH_ONLY),first-sync))),c69e705d)
+
 .PHONY: bench
 bench: etcd-3.6 etcd-3.7 toxiproxy kubernetes-1.34 core ## Measure beside etcdctl make-mirror and raw clients, into docs/benchmarks/README.md
 	@scripts/require postgres
 	cargo build --locked --release $(patsubst %,-p %,$(filter-out $(CORE_PROGRAMS),$(PROGRAMS))) -p etcd-sync-benches
-	ETCD_SYNC_BIN='$(CURDIR)/$(CORE)/etcd-sync' ETCD_SYNC_MONITOR_BIN='$(CURDIR)/$(CORE)/etcd-sync-monitor' BENCH_PROFILE=quick \
+	$(if $(BENCH_RELEASE),releases="$$(scripts/build-releases --core $(BENCH_RELEASE))"; BENCH_EARLIER_BIN="$$releases/$(BENCH_RELEASE)/etcd-sync") \
+		ETCD_SYNC_BIN='$(CURDIR)/$(CORE)/etcd-sync' ETCD_SYNC_MONITOR_BIN='$(CURDIR)/$(CORE)/etcd-sync-monitor' BENCH_PROFILE=quick \
 		"$${CARGO_TARGET_DIR:-target}/release/etcd-sync-benches"
 
 # Without the advisories: their database is on GitHub, which not every build machine can reach. If yours can,

@@ -8,8 +8,11 @@ use clap::builder::{FalseyValueParser, RangedU64ValueParser};
 use clap::{Parser, ValueEnum, value_parser};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::tools;
 use etcd_sync_pair::Side;
 use serde::{Deserialize, Serialize};
+
+use crate::costs::Network;
 
 /// The number of clusters for which the fleet's targets are set.
 pub const CLUSTERS: u16 = 50;
@@ -51,6 +54,12 @@ pub struct Args {
     /// Seed of those shapes
     #[arg(long, env = "BENCH_SEED", default_value_t = SEED)]
     pub seed: u64,
+    /// Measure those shapes on only this link, which makes a trial run
+    #[arg(long, env = "BENCH_LINK")]
+    link: Option<Network>,
+    /// The etcd-sync of an earlier release, which the parts `first-sync` and `load` also measure
+    #[arg(long, env = "BENCH_EARLIER_BIN")]
+    earlier_bin: Option<PathBuf>,
     /// Cargo profile of the synchronizer and the monitor, which is stored with the results
     #[arg(long, env = "BENCH_PROFILE", default_value = "release")]
     pub profile: String,
@@ -63,6 +72,9 @@ pub struct Args {
     /// Environment of the measured program.
     #[arg(skip)]
     pub env: Vec<(&'static str, &'static str)>,
+    /// The measured synchronizer, unless it is the current one.
+    #[arg(skip)]
+    program: Option<PathBuf>,
 }
 
 /// A group of measurements that can run alone. Parts run in this order.
@@ -126,10 +138,15 @@ impl Args {
         self.keys.iter().copied().min().unwrap_or(standard)
     }
 
+    /// The links on which the shapes are measured.
+    pub fn networks(&self) -> Vec<Network> {
+        self.link.map_or_else(|| Network::value_variants().to_vec(), |network| vec![network])
+    }
+
     /// Whether the results are stored as well as printed.
     pub fn stores_results(&self) -> bool {
-        let is_standard =
-            self.keys.is_empty() && self.run_flags.is_empty() && self.clusters == CLUSTERS && self.scale == FULL_SCALE;
+        let has_full_size = self.keys.is_empty() && self.clusters == CLUSTERS && self.scale == FULL_SCALE;
+        let is_standard = has_full_size && self.run_flags.is_empty() && self.link.is_none();
         self.docs.is_some() || (is_standard && !cfg!(debug_assertions))
     }
 
@@ -147,6 +164,7 @@ impl Args {
             (self.clusters != CLUSTERS).then(|| format!("BENCH_CLUSTERS={} ", self.clusters)),
             (self.scale != FULL_SCALE).then(|| format!("BENCH_SCALE={} ", self.scale)),
             (self.seed != SEED).then(|| format!("BENCH_SEED={} ", self.seed)),
+            self.link.map(|network| format!("BENCH_LINK={} ", network.name())),
             self.full.then(|| "BENCH_FULL=1 ".to_owned()),
         ];
         format!("{}BENCH_ROUNDS={} make bench", settings.into_iter().flatten().collect::<String>(), self.rounds)
@@ -157,12 +175,17 @@ impl Args {
         Args { env: vec![(name, value)], ..self.clone() }
     }
 
+    /// The same settings for the earlier release, if one is given.
+    pub fn for_earlier_release(&self) -> Option<Args> {
+        Some(Args { program: Some(self.earlier_bin.clone()?), ..self.clone() })
+    }
+
     /// Starts a synchronizer that reads from this URL.
     pub fn start_daemon(&self, primary: &str, standby: &Cluster, more: &[&str]) -> Result<Daemon> {
         let mut flags = vec![format!("--primary-endpoints={primary}")];
         flags.extend(standby.flags(Side::Standby));
         flags.extend(self.run_flags.split_whitespace().chain(more.iter().copied()).map(str::to_owned));
-        Daemon::start(&flags, &self.env)
+        Daemon::start_program(&self.program.clone().map_or_else(tools::etcd_sync, Ok)?, &flags, &self.env)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The costs of commands on the usual and the large shape, their targets, and their table in Markdown.
 
+use clap::ValueEnum;
 use etcd_sync_benches::table::{mib, thousands};
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +35,7 @@ pub struct Row {
 }
 
 /// The link to the primary.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, ValueEnum, Serialize, Deserialize)]
 pub enum Network {
     Loopback,
     Slow,
@@ -80,6 +81,31 @@ pub struct Cost {
     pub standby_bytes: f64,
 }
 
+impl Network {
+    pub fn name(self) -> &'static str {
+        match self {
+            Network::Loopback => "loopback",
+            Network::Slow => "slow",
+        }
+    }
+}
+
+impl Measurement {
+    /// Prints the figures at once, so that a run that is cut off still has results.
+    pub fn log(self, job: &str, network: Network, client: &str) {
+        let Cost { seconds, requests, round_trips, primary_bytes, standby_bytes } = self.cost;
+        let memory = self.rss_bytes.map(|bytes| format!(", {} MiB", mib(bytes as f64))).unwrap_or_default();
+        eprintln!(
+            "{job} ({}, {client}): {:?} in {seconds:.2} s, {requests} requests, {round_trips} round trips, \
+             {:.2} MB from the primary, {:.2} MB from the standby{memory}",
+            network.name(),
+            self.outcome,
+            primary_bytes / 1e6,
+            standby_bytes / 1e6,
+        );
+    }
+}
+
 impl Cost {
     /// The cost since an earlier reading of the counters.
     pub fn since(self, earlier: Cost) -> Cost {
@@ -101,14 +127,14 @@ impl Row {
     fn line(&self) -> String {
         let cell = |text: fn(Cost) -> String| [self.usual.cost, self.large.cost, self.raw].map(text).join(" / ");
         let memory = [self.usual, self.large].into_iter().filter_map(|run| Some(mib(run.rss_bytes? as f64)));
-        let (link, round_trips) = match self.network {
-            Network::Loopback => ("loopback", String::new()),
-            Network::Slow => ("slow", cell(|cost| thousands(cost.round_trips))),
+        let round_trips = match self.network {
+            Network::Loopback => String::new(),
+            Network::Slow => cell(|cost| thousands(cost.round_trips)),
         };
         let failures = self.failures();
         let cells = [
             self.job.clone(),
-            link.to_owned(),
+            self.network.name().to_owned(),
             cell(|cost| format!("{:.2}", cost.seconds)),
             cell(|cost| thousands(cost.requests)),
             round_trips,

@@ -139,11 +139,15 @@ async fn compare_with_baseline_copies(section: &mut Section, args: &Args, pair: 
     let mut ours = Vec::new();
     let mut raw = Vec::new();
     let mut safe = Vec::new();
+    let mut earlier = Vec::new();
     for _ in 0..args.rounds {
         pair.link.standby = Cluster::start(production_options()).await?;
         raw.push(copy(primary, async |standby| peers::raw_pipe(primary, standby, &pages).await).await?);
         if pair.items.len() <= FENCED_KEYS_MAX {
             safe.push(copy(primary, async |standby| fenced::pipe(primary, standby, &pages, &sweep).await).await?);
+        }
+        if let Some(args) = args.for_earlier_release() {
+            earlier.push(etcd_sync(&args, primary, &primary.endpoint(0), &[]).await?);
         }
         ours.push(etcd_sync_into(args, primary, &pair.link.standby, &primary.endpoint(0), &[]).await?);
     }
@@ -168,6 +172,16 @@ async fn compare_with_baseline_copies(section: &mut Section, args: &Args, pair: 
         .add(format!("{label}: our CPU time per key"), ours.cpu[2] * 1e6 / keys, "µs", "")
         .with_baseline("the standby's etcd, for plain writes", raw.cpu[1] * 1e6 / keys)
         .target(AtMost(0.35));
+    if !earlier.is_empty() {
+        let earlier = Run::median(earlier);
+        section.add_beside_release(
+            &format!("{label}: rate"),
+            [ours, earlier, raw].map(|run| keys / run.wall),
+            "keys/s",
+        );
+        let cpu = [ours.cpu[2], earlier.cpu[2], raw.cpu[1]].map(|seconds| seconds * 1e6 / keys);
+        section.add_beside_release(&format!("{label}: our CPU time per key"), cpu, "µs");
+    }
     Ok(ours)
 }
 

@@ -30,9 +30,13 @@ pub async fn measure(args: &Args, items: &Items) -> Result<Section> {
     let url = url(&proxy);
     let mut ours = Vec::new();
     let mut pipe = Vec::new();
+    let mut earlier = Vec::new();
     for _ in 0..args.rounds {
         let piped = copy(&primary, async |standby| fenced::gzip_pipe(&url, standby, &pages, &sweep).await);
         pipe.push(under_load(&primary, items, piped).await?);
+        if let Some(args) = args.for_earlier_release() {
+            earlier.push(under_load(&primary, items, etcd_sync(&args, &primary, &url, &[])).await?);
+        }
         ours.push(under_load(&primary, items, etcd_sync(args, &primary, &url, &[])).await?);
     }
     let [ours, pipe] = [ours, pipe].map(Run::median);
@@ -40,6 +44,9 @@ pub async fn measure(args: &Args, items: &Items) -> Result<Section> {
         .add("Rate", keys / ours.wall, "keys/s", ours.profile_beside(&pipe))
         .with_baseline("gzip pipe (fenced)", keys / pipe.wall)
         .target(AtLeast(0.8));
+    if !earlier.is_empty() {
+        section.add_beside_release("Rate", [ours, Run::median(earlier), pipe].map(|run| keys / run.wall), "keys/s");
+    }
     section.add_memory("synchronizer", ours.rss_bytes);
     Ok(section)
 }

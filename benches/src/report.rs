@@ -75,6 +75,15 @@ impl Section {
         self.add(format!("Peak memory of the {program}"), rss_bytes as f64 / MIB, "MiB", "").target(MEMORY_TARGET)
     }
 
+    /// Adds a figure beside that of the earlier release, and notes that release's ratio to the figure's `baseline`.
+    pub fn add_beside_release(&mut self, what: &str, [value, earlier, baseline]: [f64; 3], unit: &str) {
+        let note = format!("the earlier release's ratio to the baseline is {:.2}", earlier / baseline);
+        let target = if is_rate(unit) { Target::AtLeast(1.0) } else { Target::AtMost(1.0) };
+        self.add(format!("{what}, since the earlier release"), value, unit, note)
+            .with_baseline("earlier release", earlier)
+            .target(target);
+    }
+
     /// The benchmark's own output: all figures with their targets.
     pub fn text(&self) -> String {
         self.table("Target", Figure::target_text)
@@ -145,13 +154,13 @@ impl Figure {
 
     /// How many times better than its baseline the result is. More is better only for a rate.
     pub fn advantage(&self) -> Option<f64> {
-        self.ratio().map(|ratio| if self.unit.ends_with("/s") { ratio } else { 1.0 / ratio })
+        self.ratio().map(|ratio| if is_rate(&self.unit) { ratio } else { 1.0 / ratio })
     }
 
     /// Says which of the result and the baseline is better.
     pub fn comparison(&self) -> String {
         let Some(advantage) = self.advantage() else { return String::new() };
-        let is_speed = self.unit.ends_with("/s") || ["s", "ms", "µs"].contains(&self.unit.as_str());
+        let is_speed = is_rate(&self.unit) || ["s", "ms", "µs"].contains(&self.unit.as_str());
         let factor = advantage.max(1.0 / advantage);
         let times = if factor < 10.0 { format!("{factor:.1}×") } else { format!("{}×", thousands(factor)) };
         match (advantage > 1.0, is_speed) {
@@ -192,6 +201,10 @@ impl Target {
         let limit = if limit >= 1_000.0 { thousands(limit) } else { limit.to_string() };
         format!("{sign} {limit}: {}", if self.is_met(value) { "met" } else { "**not met**" })
     }
+}
+
+fn is_rate(unit: &str) -> bool {
+    unit.ends_with("/s")
 }
 
 fn number(value: f64) -> String {

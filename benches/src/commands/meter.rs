@@ -18,7 +18,7 @@ pub struct Meter {
     pub link: Link,
     /// A primary that is down has no counters.
     pub is_primary_down: bool,
-    slow_link: Option<Toxiproxy>,
+    slow_link: Toxiproxy,
     started_at: Instant,
 }
 
@@ -30,14 +30,10 @@ pub struct Route {
 }
 
 impl Meter {
-    pub async fn start(network: Network) -> Result<Meter> {
+    pub async fn start() -> Result<Meter> {
         let link = Link::start(production_options(), production_options()).await?;
-        let mut slow_link = None;
-        if network == Network::Slow {
-            let proxy = distance::slow_link_to(&link.primary).await?;
-            proxy.limit_upstream(distance::BYTES_PER_SECOND).await?;
-            slow_link = Some(proxy);
-        }
+        let slow_link = distance::slow_link_to(&link.primary).await?;
+        slow_link.limit_upstream(distance::BYTES_PER_SECOND).await?;
         Ok(Meter { link, is_primary_down: false, slow_link, started_at: Instant::now() })
     }
 
@@ -49,13 +45,13 @@ impl Meter {
     }
 
     /// Opens a route. On the slow link, it counts its own round trips.
-    pub async fn route(&self) -> Result<Route> {
+    pub async fn route(&self, network: Network) -> Result<Route> {
         let options = RelayOptions::default();
         let round_trips = options.round_trips.clone();
-        let Some(proxy) = &self.slow_link else {
+        if network == Network::Loopback {
             return Ok(Route { url: self.link.primary.endpoint(0), round_trips, _relay: None });
-        };
-        let relay = Relay::start(&distance::url(proxy), options).await?;
+        }
+        let relay = Relay::start(&distance::url(&self.slow_link), options).await?;
         Ok(Route { url: relay.url(), round_trips, _relay: Some(relay) })
     }
 

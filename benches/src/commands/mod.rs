@@ -9,23 +9,25 @@ mod steps;
 use std::time::Duration;
 
 use anyhow::Result;
-use futures_util::stream::{self, StreamExt, TryStreamExt};
+use futures_util::future::try_join_all;
 
+use self::raw::RawClient;
 use self::session::Session;
 use self::shape::Shape;
 use self::steps::{Job, Step};
 use crate::args::FULL_SCALE;
-use crate::costs::{Measurement, Network, Row};
+use crate::costs::{Cost, Measurement, Network, Outcome, Row};
 use crate::report::Section;
 use crate::{Args, WAIT};
-
-const NETWORKS: [Network; 2] = [Network::Loopback, Network::Slow];
 
 /// The large shape is this many times the usual one.
 const LARGE_FACTOR: usize = 10;
 
 /// The time limit of a step falls with the scale, down to this.
 const STEP_TIME_MIN: Duration = Duration::from_secs(120);
+
+/// A trial up to this scale spends most of its time waiting, so all its pairs run at once.
+const CONCURRENT_SCALE_MAX: u8 = 10;
 
 pub async fn measure(args: &Args) -> Result<Section> {
     let mut section = Section::new(format!("The shapes of seed {}, at {}% of their size", args.seed, args.scale));
@@ -34,20 +36,13 @@ pub async fn measure(args: &Args) -> Result<Section> {
     let large = Shape::generate("large", args.seed, units * LARGE_FACTOR)?;
     let steps = steps::all();
     let jobs: Vec<&Job> = steps.iter().filter_map(Step::job).collect();
-    let time_limit = (WAIT * u32::from(args.scale) / u32::from(FULL_SCALE)).max(STEP_TIME_MIN);
+    let networks = args.networks();
 
-    let pairs = NETWORKS.map(|network| [(&usual, network), (&large, network)]).concat();
-    // The smallest trial spends most of its time waiting.
-    let at_once = if args.scale == 1 { pairs.len() } else { 1 };
-    let run = async |(shape, network)| Session::start(args, shape, network, time_limit).await?.run(&steps).await;
-    let runs: Vec<Vec<Measurement>> = stream::iter(pairs).map(run).buffered(at_once).try_collect().await?;
-    let mut raw = Vec::new();
-    for network in NETWORKS {
-        raw.push(raw::measure(&large, network, jobs.iter().map(|job| &job.need[..])).await?);
-    }
-
+    let raw = measure_raw(&large, &networks, &jobs).await?;
+    let pairs = Vec::from_iter(networks.iter().flat_map(|&network| [(&usual, network), (&large, network)]));
+    let runs = measure_pairs(args, &pairs, &steps).await?;
     for (index, job) in jobs.iter().enumerate() {
-        for ((network, [usual, large]), raw) in NETWORKS.into_iter().zip(runs.as_chunks::<2>().0).zip(&raw) {
+        for ((&network, [usual, large]), raw) in networks.iter().zip(runs.as_chunks::<2>().0).zip(&raw) {
             section.costs.push(Row {
                 job: job.name.clone(),
                 network,
@@ -59,4 +54,33 @@ pub async fn measure(args: &Args) -> Result<Section> {
         }
     }
     Ok(section)
+}
+
+/// For each link, the raw client's cost of each job.
+async fn measure_raw(shape: &Shape, networks: &[Network], jobs: &[&Job]) -> Result<Vec<Vec<Cost>>> {
+    let mut client = RawClient::start(shape).await?;
+    let mut costs = Vec::new();
+    for &network in networks {
+        let costs = costs.push_mut(Vec::new());
+        for job in jobs {
+            let cost = client.cost(&job.need, network).await?;
+            Measurement { outcome: Outcome::Completed, cost, rss_bytes: None }.log(&job.name, network, "raw");
+            costs.push(cost);
+        }
+    }
+    Ok(costs)
+}
+
+/// For each pair, a measurement of each job. The pairs on the slow link mostly wait, so they run at once.
+async fn measure_pairs(args: &Args, pairs: &[(&Shape, Network)], steps: &[Step]) -> Result<Vec<Vec<Measurement>>> {
+    let time_limit = (WAIT * u32::from(args.scale) / u32::from(FULL_SCALE)).max(STEP_TIME_MIN);
+    let mostly_waits = |network| network == Network::Slow || args.scale <= CONCURRENT_SCALE_MAX;
+    let mut runs = Vec::new();
+    for concurrent in pairs.chunk_by(|first, second| mostly_waits(first.1) && mostly_waits(second.1)) {
+        // No job begins before all these pairs are filled.
+        let starts = concurrent.iter().map(|&(shape, network)| Session::start(args, shape, network, time_limit));
+        let sessions = try_join_all(starts).await?;
+        runs.extend(try_join_all(sessions.into_iter().map(|session| session.run(steps))).await?);
+    }
+    Ok(runs)
 }

@@ -41,22 +41,6 @@ struct Limit {
     bytes: usize,
 }
 
-/// Measures each need. Equal needs share a measurement.
-pub async fn measure(shape: &Shape, network: Network, needs: impl Iterator<Item = &[Work]>) -> Result<Vec<Cost>> {
-    let mut client = RawClient { shape, network, meter: Meter::start(network).await?, stored: HashMap::new() };
-    let mut known = HashMap::new();
-    let mut costs = Vec::new();
-    for need in needs {
-        let cost = match known.get(need) {
-            Some(cost) => *cost,
-            None => client.measure(need).await?,
-        };
-        known.insert(need, cost);
-        costs.push(cost);
-    }
-    Ok(costs)
-}
-
 /// Applies an operation to the items. Reads need sorted items, and use `revision`.
 pub async fn apply(etcd: &Etcd, operation: Operation, items: &[(Bytes, Bytes)], revision: Revision) -> Result<()> {
     let read = async |page: &[(Bytes, Bytes)]| {
@@ -79,28 +63,46 @@ pub async fn apply(etcd: &Etcd, operation: Operation, items: &[(Bytes, Bytes)], 
     }
 }
 
-struct RawClient<'a> {
+pub struct RawClient<'a> {
     shape: &'a Shape,
-    network: Network,
     meter: Meter,
     /// The groups that each cluster has, with a revision at which they are complete.
     stored: HashMap<(Side, Group), Revision>,
+    known: HashMap<(Vec<Work>, Network), Cost>,
 }
 
-impl RawClient<'_> {
+impl<'a> RawClient<'a> {
+    pub async fn start(shape: &'a Shape) -> Result<Self> {
+        Ok(RawClient { shape, meter: Meter::start().await?, stored: HashMap::new(), known: HashMap::new() })
+    }
+
+    /// The cost of a need. Equal needs share a measurement, and so do both links unless the need uses the primary.
+    pub async fn cost(&mut self, need: &[Work], network: Network) -> Result<Cost> {
+        let uses_primary = need.iter().any(|(_, side, _)| *side == Side::Primary);
+        let key = (need.to_vec(), if uses_primary { network } else { Network::Loopback });
+        if let Some(cost) = self.known.get(&key) {
+            return Ok(*cost);
+        }
+        let cost = self.measure(need, key.1).await?;
+        self.known.insert(key, cost);
+        Ok(cost)
+    }
+
     /// Does all parts of the need at once, over new connections.
-    async fn measure(&mut self, need: &[Work]) -> Result<Cost> {
-        let route = self.meter.route().await?;
-        let primary = match self.network {
+    async fn measure(&mut self, need: &[Work], network: Network) -> Result<Cost> {
+        let route = self.meter.route(network).await?;
+        let primary = match network {
             Network::Loopback => self.meter.link.primary.store(Side::Primary)?,
             Network::Slow => gzip_client(&route.url)?,
         };
         let standby = self.meter.link.standby.store(Side::Standby)?;
+        // Each measurement has its own folder, so that its puts create keys.
+        let folder = format!("{:05}", self.known.len());
         let mut parts = Vec::new();
         for &(operation, side, group) in need {
             let etcd = if side == Side::Primary { &primary } else { &standby };
             if operation == Operation::Put {
-                parts.push((etcd, operation, self.items("added", group), 0));
+                parts.push((etcd, operation, self.items(&folder, group), 0));
             } else {
                 parts.push((etcd, operation, self.items("given", group), self.store(side, group).await?));
             }

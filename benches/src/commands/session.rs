@@ -62,15 +62,15 @@ pub struct Session<'a> {
 impl<'a> Session<'a> {
     /// Starts and fills the clusters. `time_limit` applies to each step.
     pub async fn start(args: &'a Args, shape: &'a Shape, network: Network, time_limit: Duration) -> Result<Self> {
-        let meter = Meter::start(network).await?;
+        let meter = Meter::start().await?;
         let session = Session {
             args,
             shape,
             network,
             time_limit,
-            command_route: meter.route().await?,
-            synchronizer_route: meter.route().await?,
-            monitor_route: meter.route().await?,
+            command_route: meter.route(network).await?,
+            synchronizer_route: meter.route(network).await?,
+            monitor_route: meter.route(network).await?,
             meter,
             synchronizer: None,
             monitor: None,
@@ -101,6 +101,7 @@ impl<'a> Session<'a> {
                         measurement.outcome = Outcome::Failed;
                     }
                     is_prepared = true;
+                    measurement.log(&job.name, self.network, self.shape.name);
                     measurements.push(measurement);
                 }
             }
@@ -139,7 +140,7 @@ impl<'a> Session<'a> {
             Ok(Err(error)) => format!("{error:#}"),
             Err(_) => format!("timed out after {:?}", self.time_limit),
         };
-        eprintln!("{action:?} on the {} shape, {:?} link: {cause}", self.shape.name, self.network);
+        eprintln!("{action:?} on the {} shape, {} link: {cause}", self.shape.name, self.network.name());
         if is_timeout(&cause) { Outcome::TimedOut } else { Outcome::Failed }
     }
 

@@ -167,7 +167,7 @@ fn failover() -> Vec<Step> {
     vec![
         Step::Prepare(Action::Settle),
         Step::Prepare(Action::Get("/check")),
-        Step::Prepare(Action::Settle),
+        job("No command: the synchronizer and the monitor alone", Action::Settle, Constant, &[STATE]),
         Step::Prepare(Action::KillPrimary),
         Step::Prepare(Action::Stop),
         Step::Prepare(Action::Write((Delete, Standby, Few))),
