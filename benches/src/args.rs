@@ -48,7 +48,7 @@ pub struct Args {
     /// Clusters in the fleet; any other number than the default makes a trial run
     #[arg(long, env = "BENCH_CLUSTERS", default_value_t = CLUSTERS, value_parser = value_parser!(u16).range(1..=200))]
     pub clusters: u16,
-    /// Size of the shapes of the part `commands`, in percent; less than 100 makes a trial run
+    /// Size of the shapes of the parts `commands` and `catalog-commands`, in percent; less than 100 makes a trial run
     #[arg(long, env = "BENCH_SCALE", default_value_t = FULL_SCALE, value_parser = value_parser!(u8).range(1..=100))]
     pub scale: u8,
     /// Seed of those shapes
@@ -104,6 +104,7 @@ pub enum Part {
     Profile,
     Dependents,
     Catalog,
+    CatalogCommands,
     Feeds,
     Fleet,
     Planning,
@@ -191,7 +192,8 @@ impl Args {
 
 impl Part {
     /// The parts that each have a page of their name.
-    pub const WITH_OWN_PAGE: [Part; 5] = [Part::Commands, Part::Catalog, Part::Feeds, Part::Fleet, Part::Planning];
+    pub const WITH_OWN_PAGE: [Part; 6] =
+        [Part::Commands, Part::Catalog, Part::CatalogCommands, Part::Feeds, Part::Fleet, Part::Planning];
 
     /// Whether the part appears in docs/benchmarks/README.md.
     pub fn is_on_main_page(self) -> bool {

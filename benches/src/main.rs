@@ -119,6 +119,7 @@ async fn measure_part(part: Part, args: &Args, fixtures: &mut Fixtures) -> Resul
         Part::Profile => profile::measure(args, fixtures.real_objects(args).await?).await,
         Part::Dependents => dependents::measure(args).await,
         Part::Catalog => return catalog::measure(args).await,
+        Part::CatalogCommands => Box::pin(commands::measure_catalog(args)).await,
         Part::Feeds => return catalog::measure_feeds(args).await,
         Part::Planning => fleet::planning::measure(args).await,
         Part::Fleet => return fleet::measure(args).await,

@@ -9,7 +9,7 @@ mod latency;
 mod pedia_clusters;
 mod read_limits;
 mod searches;
-mod server;
+pub mod server;
 mod sorted;
 mod workload;
 

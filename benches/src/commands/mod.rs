@@ -1,5 +1,6 @@
-//! Every command and every route of the monitor on a cluster of real shape, beside a raw client.
+//! Every command and every route of the monitor, and the catalog's commands, on a cluster of real shape.
 
+mod catalog_steps;
 mod meter;
 mod raw;
 mod session;
@@ -30,17 +31,24 @@ const STEP_TIME_MIN: Duration = Duration::from_secs(120);
 const CONCURRENT_SCALE_MAX: u8 = 10;
 
 pub async fn measure(args: &Args) -> Result<Section> {
+    measure_steps(args, &steps::all()).await
+}
+
+pub async fn measure_catalog(args: &Args) -> Result<Section> {
+    measure_steps(args, &catalog_steps::all()).await
+}
+
+async fn measure_steps(args: &Args, steps: &[Step]) -> Result<Section> {
     let mut section = Section::new(format!("The shapes of seed {}, at {}% of their size", args.seed, args.scale));
     let units = usize::from(args.scale);
     let usual = Shape::generate("usual", args.seed, units)?;
     let large = Shape::generate("large", args.seed, units * LARGE_FACTOR)?;
-    let steps = steps::all();
     let jobs: Vec<&Job> = steps.iter().filter_map(Step::job).collect();
     let networks = args.networks();
 
     let raw = measure_raw(&large, &networks, &jobs).await?;
     let pairs = Vec::from_iter(networks.iter().flat_map(|&network| [(&usual, network), (&large, network)]));
-    let runs = measure_pairs(args, &pairs, &steps).await?;
+    let runs = measure_pairs(args, &pairs, steps).await?;
     for (index, job) in jobs.iter().enumerate() {
         for ((&network, [usual, large]), raw) in networks.iter().zip(runs.as_chunks::<2>().0).zip(&raw) {
             section.costs.push(Row {

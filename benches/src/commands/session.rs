@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::fs::{self, File};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use bytes::Bytes;
 use etcd_sync_benches::measure::peak_rss;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, Revision};
 use etcd_sync_core::link::pod_block;
+use etcd_sync_harness::catalog::{PRIMARY, STANDBY};
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, clean_command};
 use etcd_sync_harness::link::await_ready;
@@ -28,6 +30,7 @@ use super::meter::{Meter, Route};
 use super::raw::{self, Operation, Work};
 use super::shape::{ENCRYPTION_CONFIG, Group, Shape};
 use super::steps::{Action, COMPLETE, Mark, Step};
+use crate::catalog::server::{Engine, Server, Storage};
 use crate::costs::{Cost, Measurement, Network, Outcome};
 use crate::{Args, WAIT};
 
@@ -40,6 +43,9 @@ const SHOWN_LINES: usize = 20;
 /// These scheduled checks would add their reads to those of a job. All other settings are the defaults.
 const MONITOR_FLAGS: [&str; 2] = ["--deep-check-interval=0", "--members-check-interval=0"];
 
+/// The start of all paths of the catalog's API.
+const CATALOG_API: &str = "/apis/clusterpedia.io/v1beta1";
+
 pub struct Session<'a> {
     args: &'a Args,
     shape: &'a Shape,
@@ -49,8 +55,10 @@ pub struct Session<'a> {
     command_route: Route,
     synchronizer_route: Route,
     monitor_route: Route,
+    catalog_route: Route,
     synchronizer: Option<Daemon>,
     monitor: Option<Daemon>,
+    catalog: Option<Server>,
     folder: TempDir,
     rewind_target: Revision,
     /// The counters at each mark that the last switch has reached.
@@ -71,9 +79,11 @@ impl<'a> Session<'a> {
             command_route: meter.route(network).await?,
             synchronizer_route: meter.route(network).await?,
             monitor_route: meter.route(network).await?,
+            catalog_route: meter.route(network).await?,
             meter,
             synchronizer: None,
             monitor: None,
+            catalog: None,
             folder: tempfile::tempdir()?,
             rewind_target: 0,
             marks: RefCell::default(),
@@ -127,7 +137,12 @@ impl<'a> Session<'a> {
     /// The route of the program that performs a job, and its process unless it is a command.
     fn program(&self, action: Action) -> (&Route, Option<&Daemon>) {
         match action {
-            Action::Command(..) | Action::Switch(_) => (&self.command_route, None),
+            Action::Command(..) | Action::Switch(_) | Action::CatalogCommand(..) | Action::CheckCatalog => {
+                (&self.command_route, None)
+            }
+            Action::StartCatalog | Action::List(_) | Action::Discover => {
+                (&self.catalog_route, self.catalog.as_ref().map(|server| &server.catalog.process))
+            }
             Action::StartSynchronizer => (&self.synchronizer_route, self.synchronizer.as_ref()),
             _ => (&self.monitor_route, self.monitor.as_ref()),
         }
@@ -191,20 +206,48 @@ impl<'a> Session<'a> {
                 link.primary.restart_all().await?;
                 self.meter.is_primary_down = false;
             }
+            Action::StartCatalog => {
+                let server =
+                    Server::start(&Storage::new(Engine::Sqlite).await?, self.catalog_flags(&self.catalog_route))?;
+                let process = &self.catalog.insert(server).catalog.process;
+                for cluster in [PRIMARY, STANDBY] {
+                    process.wait_line(&format!("read all objects cluster={cluster:?}"), WAIT).await?;
+                }
+            }
+            Action::AwaitCatalog => self.server()?.catalog.await_pair(link).await?,
+            Action::StopCatalog => self.server()?.catalog.stop().await?,
+            Action::CatalogCommand(line, codes) => self.catalog_command(line, Vec::new(), codes).await?,
+            Action::CheckCatalog => {
+                self.catalog_command("check", self.catalog_flags(&self.command_route), COMPLETE).await?
+            }
+            Action::List(path) => {
+                let list = self.server()?.api.need(&format!("{CATALOG_API}/{path}")).await?;
+                ensure!(list["items"][0].is_object(), "the list is empty");
+            }
+            Action::Discover => discover(self.server()?).await?,
         }
         Ok(())
     }
 
-    /// Runs a command in a new directory, in which it saves its values.
     async fn command(&self, line: &str, codes: &[i32]) -> Result<()> {
+        self.execute(&tools::etcd_sync()?, line, self.flags(&self.command_route), codes).await
+    }
+
+    async fn catalog_command(&self, line: &str, mut flags: Vec<String>, codes: &[i32]) -> Result<()> {
+        flags.push(format!("--database={}", self.server()?.catalog.database.url()));
+        self.execute(&tools::etcd_sync_catalog()?, line, flags, codes).await
+    }
+
+    /// Runs a command in a new directory, in which it saves its values.
+    async fn execute(&self, program: &Path, line: &str, flags: Vec<String>, codes: &[i32]) -> Result<()> {
         let directory = tempfile::tempdir()?;
         let log = directory.path().join("output");
         let output = File::create(&log)?;
-        let mut command = clean_command(&tools::etcd_sync()?, &[]);
-        command.args(self.arguments(line)).args(self.flags(&self.command_route));
+        let mut command = clean_command(program, &[]);
+        command.args(self.arguments(line)).args(flags);
         command.current_dir(directory.path()).env("XDG_STATE_HOME", self.folder.path());
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-        let mut process = Process::spawn("etcd-sync", command)?;
+        let mut process = Process::spawn(line, command)?;
         let status = loop {
             // A process that has just ended has no memory to read.
             self.command_rss.set(peak_rss(process.id()).ok().or(self.command_rss.get()));
@@ -301,6 +344,10 @@ impl<'a> Session<'a> {
         flags
     }
 
+    fn catalog_flags(&self, route: &Route) -> Vec<String> {
+        [self.flags(route), vec![format!("--primary-name={PRIMARY}"), format!("--standby-name={STANDBY}")]].concat()
+    }
+
     fn encryption_flag(&self) -> String {
         format!("--encryption-config={}", self.folder.path().join("encryption.yaml").display())
     }
@@ -308,10 +355,23 @@ impl<'a> Session<'a> {
     fn monitor_port(&self) -> Result<u16> {
         Ok(self.monitor.as_ref().context("the monitor does not run")?.port())
     }
+
+    fn server(&self) -> Result<&Server> {
+        self.catalog.as_ref().context("the catalog was not started")
+    }
 }
 
 fn is_timeout(text: &str) -> bool {
     text.contains("timed out")
+}
+
+async fn discover(server: &Server) -> Result<()> {
+    let root = format!("{CATALOG_API}/resources/apis");
+    for group in server.api.need(&root).await?["groups"].as_array().context("no API groups")? {
+        let version = group["preferredVersion"]["groupVersion"].as_str().context("a group has no version")?;
+        server.api.need(&format!("{root}/{version}")).await?;
+    }
+    Ok(())
 }
 
 /// The response never ends, so the harness's HTTP client cannot read it.

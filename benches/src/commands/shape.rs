@@ -55,6 +55,8 @@ pub enum Group {
     OneOfEachKind,
     /// All objects of one small resource.
     Few,
+    /// A Deployment with its ReplicaSet and its Pods, which have their own node. Only the catalog's steps write them.
+    Shop,
     /// Keys that the primary lacks.
     Surplus,
     /// Each cluster's own namespace `kube-system`, with a Secret that proves its encryption key.
@@ -76,6 +78,7 @@ impl Shape {
         for unit in 0..units {
             generator.unit(unit)?;
         }
+        generator.workload([&[Group::Shop]; 2], "few", "shop", "node-2");
         Ok(Shape { name, groups: generator.groups })
     }
 
@@ -132,7 +135,7 @@ impl Generator {
         for _ in 0..APPLICATIONS {
             let namespace = self.random.pick(&namespaces);
             let name = format!("web-{}", self.random.suffix(8));
-            self.workload(namespace, &name);
+            self.workload([LIVE, &[Group::Pods]], namespace, &name, "node-1");
             self.volume(namespace, &name);
             self.acting_objects(namespace, &name)?;
         }
@@ -158,23 +161,23 @@ impl Generator {
     }
 
     /// Adds a ready Deployment with its ReplicaSet and its Pods.
-    fn workload(&mut self, namespace: &str, name: &str) {
+    fn workload(&mut self, [owner_groups, pod_groups]: [&[Group]; 2], namespace: &str, name: &str, node: &str) {
         let template = Message::default().bytes(2, self.pod_spec(POD_VARIABLES / 4));
         let spec = Message::default().number(1, REPLICAS).bytes(3, template);
         let deployment = self.object("apps/v1", "Deployment", namespace, name);
         let status = Message::default().number(1, 1).number(2, REPLICAS).number(7, REPLICAS);
-        self.built_in(LIVE, "deployments", &deployment, &spec, &status);
+        self.built_in(owner_groups, "deployments", &deployment, &spec, &status);
         let set = self.object("apps/v1", "ReplicaSet", namespace, &format!("{name}-1")).owned_by(&deployment);
         let status = Message::default().number(1, REPLICAS).number(3, 1).number(4, REPLICAS);
-        self.built_in(LIVE, "replicasets", &set, &spec, &status);
-        let spec = self.pod_spec(POD_VARIABLES).bytes(10, "node-1");
+        self.built_in(owner_groups, "replicasets", &set, &spec, &status);
+        let spec = self.pod_spec(POD_VARIABLES).bytes(10, node);
         let status = Message::default().bytes(1, "Running").bytes(2, true_condition("Ready"));
         let mut labels = deployment.labels.clone();
         labels.push(("pod-template-hash".to_owned(), self.random.suffix(10)));
         for number in 0..REPLICAS {
             let mut pod = self.object("v1", "Pod", namespace, &format!("{name}-1-{number}")).owned_by(&set);
             pod.labels.clone_from(&labels);
-            self.built_in(&[Group::Pods], "pods", &pod, &spec, &status);
+            self.built_in(pod_groups, "pods", &pod, &spec, &status);
         }
     }
 

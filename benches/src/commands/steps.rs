@@ -9,12 +9,12 @@ use crate::costs::Growth::{self, Constant, Linear, NearRaw};
 
 /// The exit codes of a command that has completed, and of one that may report warnings or differences.
 pub const COMPLETE: &[i32] = &[0, 3];
-const REPORTED: &[i32] = &[0, 1];
+pub const REPORTED: &[i32] = &[0, 1];
 
 /// A job that needs only the state of the pair is compared with two small reads.
-const STATE: &[Work] = &[(ReadKeys, Primary, Group::PrimarySystem), (ReadKeys, Standby, Group::StandbySystem)];
+pub const STATE: &[Work] = &[(ReadKeys, Primary, Group::PrimarySystem), (ReadKeys, Standby, Group::StandbySystem)];
 const KEYS: &[Work] = &[(ReadKeys, Primary, Scope), (ReadKeys, Standby, Scope)];
-const VALUES: &[Work] = &[(ReadValues, Primary, Scope), (ReadValues, Standby, Scope)];
+pub const VALUES: &[Work] = &[(ReadValues, Primary, Scope), (ReadValues, Standby, Scope)];
 const SOURCE: &[Work] = &[(ReadValues, Primary, Scope), (ReadValues, Primary, Leases)];
 const END_PODS: &[Work] = &[(ReadKeys, Primary, Pods), (Delete, Primary, Pods)];
 
@@ -58,6 +58,19 @@ pub enum Action {
     AwaitApprovalRequest,
     KillPrimary,
     RestartPrimary,
+    /// Starts the catalog on SQLite, and waits until it has read both clusters.
+    StartCatalog,
+    /// Waits until the catalog has all changes of both clusters.
+    AwaitCatalog,
+    StopCatalog,
+    /// Like `Command`, for the catalog's program.
+    CatalogCommand(&'static str, &'static [i32]),
+    /// Runs the catalog's `check`, which needs the flags of the pair.
+    CheckCatalog,
+    /// Gets a list from the catalog's API, which must not be empty.
+    List(&'static str),
+    /// Gets the catalog's API groups, and then the resources of each, as kubectl does.
+    Discover,
 }
 
 /// A moment in a switch.
@@ -232,6 +245,6 @@ fn command(name: &str, line: &'static str, growth: Growth, need: &[&[Work]]) -> 
     job(name, Action::Command(line, COMPLETE), growth, need)
 }
 
-fn job(name: &str, action: Action, growth: Growth, need: &[&[Work]]) -> Step {
+pub fn job(name: &str, action: Action, growth: Growth, need: &[&[Work]]) -> Step {
     Step::Measure(Job { name: name.to_owned(), action, growth, need: need.concat() })
 }
