@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::output::{Output, warn};
 
 /// Maximum number of rows in memory. Each page has its own transaction, so a slow reader never blocks the feeds.
-pub const PAGE_ROWS: u32 = 1_000;
+const PAGE_ROWS: u32 = 1_000;
 
 /// Maximum number of cluster names in an error.
 const NAMES_MAX: usize = 10;
@@ -39,6 +39,8 @@ pub struct Rows<'a> {
     page: std::vec::IntoIter<StoredRow>,
     next: Option<Start>,
     converts: bool,
+    /// Whether the rows are the versions of one object.
+    is_history: bool,
 }
 
 /// The wall clock in Unix milliseconds.
@@ -52,7 +54,7 @@ pub fn object_of(stored: &StoredRow) -> Result<Value> {
 }
 
 /// Converts a row to the API version that the query requests, if any.
-pub fn in_named_version(query: &Query, stored: StoredRow) -> Result<StoredRow> {
+fn in_named_version(query: &Query, stored: StoredRow) -> Result<StoredRow> {
     let Some(view) = query.view_of(&stored.row) else { return Ok(stored) };
     convert(view, &stored).ok_or_else(|| {
         let name = &stored.row.name;
@@ -129,9 +131,34 @@ impl Reader {
         selected.map(|(_, kind)| kind.resource.clone()).collect()
     }
 
+    /// Those of [`Reader::resources`] that can have rows of a query. A query about a few objects would otherwise run for
+    /// each CRD.
+    pub async fn resources_for(&self, feeds: &[&Feed], query: &Query) -> Result<BTreeSet<GroupResource>> {
+        let Query { namespaces, labels, owner, removed, .. } = query.clone();
+        let indexed = Query { namespaces, labels, owner, removed, ..Query::default() };
+        if indexed == Query::default() {
+            return Ok(self.resources(feeds));
+        }
+        let clusters = feeds.iter().map(|feed| feed.cluster.clone()).collect();
+        let found = self.store.resources_of(&Query { clusters, waiting: Waiting::Include, ..indexed }).await?;
+        Ok(&self.resources(feeds) & &found)
+    }
+
     /// Starts to read a query's rows.
     pub fn rows(&self, query: Query) -> Rows<'_> {
-        Rows { store: &self.store, query, page: Vec::new().into_iter(), next: Some(Start::First), converts: false }
+        Rows {
+            store: &self.store,
+            query,
+            page: Vec::new().into_iter(),
+            next: Some(Start::First),
+            converts: false,
+            is_history: false,
+        }
+    }
+
+    /// Starts to read the versions of the query's object, newest first, in the API version that it requests.
+    pub fn versions(&self, query: Query) -> Rows<'_> {
+        Rows { converts: true, is_history: true, ..self.rows(query) }
     }
 
     /// Starts to read a query's rows of one resource, in the version with which the user typed its kind. A table shows
@@ -148,21 +175,20 @@ impl Reader {
         Ok(Rows { converts: output != Output::Table, ..self.rows(query) })
     }
 
-    /// Visits the objects of one resource in two clusters, in the order of their namespaces and names. Both sides have
-    /// one version if a conversion is possible.
+    /// Visits a query's objects of one resource in two clusters, in the order of their namespaces and names. Both sides
+    /// have one version if a conversion is possible.
     pub async fn join(
         &self,
         [left, right]: [&Feed; 2],
         resource: &GroupResource,
-        namespaces: &[String],
+        query: &Query,
         mut visit: impl FnMut(RowPair) -> Result<()>,
     ) -> Result<()> {
         let mut rows = self.rows(Query {
             resources: vec![resource.clone()],
             clusters: vec![left.cluster.clone(), right.cluster.clone()],
-            namespaces: namespaces.to_vec(),
             waiting: Waiting::Include,
-            ..Query::default()
+            ..query.clone()
         });
         let mut joiner = Joiner::new(left, right);
         let mut visit = |sides| visit(self.in_one_version(sides));
@@ -211,7 +237,11 @@ impl Rows<'_> {
                 return Ok(Some(if self.converts { in_named_version(&self.query, stored)? } else { stored }));
             }
             let Some(start) = self.next.take() else { return Ok(None) };
-            let page = self.store.page(&self.query, &start, PAGE_ROWS).await?;
+            let page = if self.is_history {
+                self.store.versions_of(&self.query, &start, PAGE_ROWS).await?
+            } else {
+                self.store.page(&self.query, &start, PAGE_ROWS).await?
+            };
             self.page = page.rows.into_iter();
             self.next = page.next.map(Start::After);
         }

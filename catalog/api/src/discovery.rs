@@ -16,10 +16,7 @@ use serde_json::{Value, json};
 use crate::context::Context;
 use crate::database::Reader;
 use crate::route::{GROUP, VERSION};
-use crate::{access, clusters};
-
-/// Maximum number of APIServices of a cluster that are read in one transaction.
-const SERVICES_PER_PAGE: u32 = 1_000;
+use crate::{access, clusters, list};
 
 /// A resource in one group that serves it.
 struct Served<'a> {
@@ -48,10 +45,14 @@ pub async fn serve_stored_resources(
     let feeds = reader.run(Store::feeds).await?;
     let visible = access::visible_feeds(context, &clusters::in_path(&feeds, cluster)?).await?;
     clusters::warn_if_named_cluster_not_ready(context, cluster, &visible);
-    let kinds = reader.kinds().await?;
+    // kubectl asks for each group, so that request must not read the kinds of all groups.
+    let kinds = match wanted {
+        Discovery::Resources(group, _) => reader.run(|store| store.kinds_for(Some(group))).await?.into(),
+        _ => reader.kinds().await?,
+    };
     let mut services = BTreeMap::new();
     for feed in visible.iter().filter(|feed| feed.source != Source::Kubernetes) {
-        services.insert(&feed.cluster, api_services(&reader, &feed.cluster).await?);
+        services.insert(&feed.cluster, api_services(&reader, &feed.cluster, &kinds).await?);
     }
     let served =
         Vec::from_iter(kinds_of(&kinds, &visible).flat_map(|(cluster, kind)| served(kind, services.get(cluster))));
@@ -83,18 +84,19 @@ pub fn kinds_of<'a>(
     provided_by(true).chain(provided_by(false))
 }
 
-/// The names of a cluster's APIServices, such as `v1.apps`. An API server keeps one for each version that it serves.
-async fn api_services(reader: &Reader, cluster: &str) -> Result<BTreeSet<String>> {
+/// The names of a cluster's APIServices for these built-in kinds, such as `v1.apps`. An API server keeps one for each
+/// version that it serves.
+async fn api_services(reader: &Reader, cluster: &str, kinds: &[(String, Kind)]) -> Result<BTreeSet<String>> {
     let resources = vec![GroupResource::new("apiregistration.k8s.io", "apiservices")];
-    let query = Query { resources, clusters: vec![cluster.to_owned()], ..Query::default() };
-    let mut names = BTreeSet::new();
-    let mut start = Start::First;
-    loop {
-        let page = reader.run(|store| store.page(&query, &start, SERVICES_PER_PAGE)).await?;
-        names.extend(page.rows.into_iter().map(|stored| stored.row.name));
-        let Some(cursor) = page.next else { return Ok(names) };
-        start = Start::After(cursor);
+    let mut wanted = BTreeSet::from(["v1.".to_owned()]);
+    for (_, Kind { resource, .. }) in kinds.iter().filter(|(own, _)| own == cluster) {
+        wanted.extend(served_versions(resource).iter().map(|version| format!("{version}.{}", resource.group)));
     }
+    let query =
+        Query { resources, clusters: vec![cluster.to_owned()], names: Vec::from_iter(wanted), ..Query::default() };
+    let mut names = Vec::new();
+    list::Source::query(query).for_each(reader, Start::First, |stored| names.push(stored.row.name)).await?;
+    Ok(BTreeSet::from_iter(names))
 }
 
 /// The groups and versions in which a cluster serves a resource. `services` are the APIServices of a cluster of the pair.

@@ -6,7 +6,8 @@ use anyhow::{Result, ensure};
 use common_text::count;
 use etcd_sync_catalog_core::feed::{Feed, Source};
 use etcd_sync_catalog_core::pair::{Comparison, Freshness, Ignore, RowPair, State, partner};
-use etcd_sync_catalog_core::row::StoredRow;
+use etcd_sync_catalog_core::query::Query;
+use etcd_sync_catalog_core::row::{Row, StoredRow};
 use serde::Serialize;
 
 use super::Common;
@@ -108,8 +109,10 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         }
     }
     report.printer.fields(&HeadJson { feeds: &assessed })?;
-    for resource in &resources {
-        reader.join(feeds, resource, &args.namespaces, |sides| report.add(&sides)).await?;
+    let query = Query { namespaces: args.namespaces.clone(), ..Query::default() };
+    let compared = if args.kind.is_some() { resources } else { reader.resources_for(&feeds, &query).await? };
+    for resource in &compared {
+        reader.join(feeds, resource, &query, |sides| report.add(&sides)).await?;
     }
     let summary = report.finish(&assessed)?;
     Ok(if !is_complete || (summary.unknown > 0 && summary.different == 0) {
@@ -156,8 +159,7 @@ impl Report<'_> {
         };
         let filtered = is_filtered.then_some(row.scope_rule.as_str());
         let resource = row.resource.to_string();
-        let namespace = &row.namespace;
-        let name = &row.name;
+        let Row { namespace, name, .. } = row;
         let item = Item { resource, namespace, name, difference, fields, waiting, filtered };
         if self.as_patch {
             return self.print_patch(sides, &item, &text);

@@ -10,7 +10,7 @@ use etcd_sync_catalog_store::{Access, Store, WriteArgs};
 use serde::Serialize;
 
 use super::Common;
-use crate::output::{Output, Printer, note};
+use crate::output::{Printer, note};
 use crate::reader::Reader;
 
 /// Delete a cluster's data
@@ -50,13 +50,8 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     if freshness.state == State::Current {
         note(&format!("A running catalog reads {cluster} again, unless you remove it from the catalog's settings."));
     }
-    let mut printer = Printer::new(common.output, &[]);
-    if common.output == Output::Table {
-        printer.lines([format!("Deleted {} of {cluster} and their history.", count(rows, "object"))])?;
-        printer.finish()?;
-    } else {
-        printer.print_single(&ForgetJson { cluster, deleted_rows: rows })?;
-    }
+    let sentence = format!("Deleted {} of {cluster} and their history.", count(rows, "object"));
+    Printer::print_outcome(common.output, &sentence, &ForgetJson { cluster, deleted_rows: rows })?;
     Ok(ExitCode::SUCCESS)
 }
 

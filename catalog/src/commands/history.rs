@@ -3,9 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::{Result, bail, ensure};
-use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::pair::{Freshness, Ignore, changed_fields, comparable};
-use etcd_sync_catalog_core::query::{At, Query, Start, check_text, format_time, parse_time_or_age};
+use etcd_sync_catalog_core::query::{At, Query, check_text, format_time, parse_time_or_age};
 use etcd_sync_catalog_core::row::{Position, StoredRow};
 use etcd_sync_catalog_store::Horizon;
 use serde::Serialize;
@@ -13,7 +12,7 @@ use serde_json::Value;
 
 use super::Common;
 use crate::output::{EXIT_ATTENTION, Output, Printer, note, patch, summarize};
-use crate::reader::{PAGE_ROWS, Reader, in_named_version, now_ms, object_of};
+use crate::reader::{Reader, Rows, now_ms, object_of};
 
 const COLUMNS: [&str; 5] = ["TIMELINE", "REVISION", "TIME", "EVENT", "FIELDS"];
 
@@ -62,15 +61,6 @@ struct Moves {
     at_end: bool,
 }
 
-/// The versions of one object, newest first.
-struct Versions<'a> {
-    reader: &'a Reader,
-    feed: &'a Feed,
-    query: Query,
-    page: std::vec::IntoIter<StoredRow>,
-    next: Option<Start>,
-}
-
 /// Runs the command.
 pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     check_text("the object's name", &args.object)?;
@@ -87,15 +77,11 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         format_time(horizon.time_ms)
     );
     let resource = &kind.resource;
-    let page = Vec::new().into_iter();
-    let next = Some(Start::First);
-    let [clusters, namespaces, names] = [feed.cluster.as_str(), namespace, name].map(|text| vec![text.to_owned()]);
     let views = reader.views(std::slice::from_ref(&args.kind))?;
-    let query = Query { resources: vec![resource.clone()], clusters, namespaces, names, views, ..Query::default() };
-    let versions = Versions { reader: &reader, feed, query, page, next };
+    let versions = reader.versions(Query { views, ..Query::object(&feed.cluster, resource.clone(), namespace, name) });
     let mut printer = Printer::new(common.output, &COLUMNS);
     let found = match at {
-        Some(at) => print_one(printer, versions, at, horizon).await?,
+        Some(at) => print_one(printer, versions, at, feed.position, horizon).await?,
         None => {
             printer.fields(&HeadJson { complete_since: format_time(horizon.time_ms), feeds: &assessed })?;
             let found = print_all(&mut printer, versions, common.output, args.patch).await?;
@@ -126,8 +112,14 @@ impl Args {
     }
 }
 
-async fn print_one(printer: Printer, mut versions: Versions<'_>, at: At, horizon: Horizon) -> Result<bool> {
-    let Position { timeline, revision: newest } = versions.feed.position;
+async fn print_one(
+    printer: Printer,
+    mut versions: Rows<'_>,
+    at: At,
+    position: Position,
+    horizon: Horizon,
+) -> Result<bool> {
+    let Position { timeline, revision: newest } = position;
     if matches!(at, At::Revision(revision) if revision > newest) {
         bail!("the catalog has the cluster only up to revision {newest}");
     }
@@ -146,12 +138,7 @@ async fn print_one(printer: Printer, mut versions: Versions<'_>, at: At, horizon
     Ok(false)
 }
 
-async fn print_all(
-    printer: &mut Printer,
-    mut versions: Versions<'_>,
-    output: Output,
-    patch_flag: bool,
-) -> Result<bool> {
+async fn print_all(printer: &mut Printer, mut versions: Rows<'_>, output: Output, patch_flag: bool) -> Result<bool> {
     let is_table = output == Output::Table;
     let as_patch = patch_flag && is_table;
     let mut newer = versions.next().await?;
@@ -231,19 +218,6 @@ impl Event {
             (false, true) => format!("{} (waiting)", self.event),
             (false, false) => self.event.to_owned(),
         }
-    }
-}
-
-impl Versions<'_> {
-    async fn next(&mut self) -> Result<Option<StoredRow>> {
-        while self.page.len() == 0
-            && let Some(start) = self.next.take()
-        {
-            let page = self.reader.store.versions_of(&self.query, &start, PAGE_ROWS).await?;
-            self.page = page.rows.into_iter();
-            self.next = page.next.map(Start::After);
-        }
-        self.page.next().map(|stored| in_named_version(&self.query, stored)).transpose()
     }
 }
 

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use common_text::count;
 use etcd_sync_catalog_core::pair::{Counts, Freshness, ReplicationState, State, partner};
+use etcd_sync_catalog_core::query::Query;
 use serde::Serialize;
 
 use super::Common;
@@ -57,10 +58,10 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         standby: standby.map(|feed| feed.cluster.as_str()),
     })?;
     let mut total = Counts::default();
-    for resource in reader.resources(&[feed]) {
+    let query = Query { namespaces: args.namespaces.clone(), ..Query::default() };
+    for resource in reader.resources_for(&[feed], &query).await? {
         let mut group: Option<Group> = None;
-        let clusters = [feed, standby.unwrap_or(feed)];
-        let joined = reader.join(clusters, &resource, &args.namespaces, |sides| {
+        let joined = reader.join([feed, standby.unwrap_or(feed)], &resource, &query, |sides| {
             let (Some(object), Some(fate)) = (&sides.left, ReplicationState::of(&sides, replication.as_ref().ok()))
             else {
                 return Ok(());

@@ -7,7 +7,7 @@ use etcd_sync_catalog_store::{SCHEMA_VERSION, Store};
 use serde::Serialize;
 
 use super::Common;
-use crate::output::{Output, Printer};
+use crate::output::Printer;
 
 /// Upgrade the database of an earlier release, which then refuses it
 #[derive(Clone, Debug, clap::Args)]
@@ -16,13 +16,8 @@ pub struct Args {}
 /// Runs the command.
 pub async fn run(common: Common) -> Result<ExitCode> {
     Store::migrate(&common.storage).await?;
-    let mut printer = Printer::new(common.output, &[]);
-    if common.output == Output::Table {
-        printer.lines([format!("The database is ready. It has schema {SCHEMA_VERSION}.")])?;
-        printer.finish()?;
-    } else {
-        printer.print_single(&MigrateJson { schema: SCHEMA_VERSION })?;
-    }
+    let sentence = format!("The database is ready. It has schema {SCHEMA_VERSION}.");
+    Printer::print_outcome(common.output, &sentence, &MigrateJson { schema: SCHEMA_VERSION })?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -78,8 +78,8 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         wait::for_fills(&mut reader, is_selected).await?;
     }
     let feeds: Vec<_> = reader.feeds.iter().filter(|feed| is_selected(feed)).collect();
-    let resources = args.resources(&reader, &feeds)?;
     query.owner = args.owner(&reader)?;
+    let resources = args.resources(&reader, &feeds, &query).await?;
     for feed in feeds.iter().filter(|_| args.removed) {
         let since = query::format_time(reader.store.horizon(&feed.cluster).await?.time_ms);
         note(&format!("Deletions in {} before {since} may be missing.", feed.cluster));
@@ -141,9 +141,9 @@ impl Args {
         Ok(query)
     }
 
-    fn resources(&self, reader: &Reader, feeds: &[&Feed]) -> Result<BTreeSet<GroupResource>> {
+    async fn resources(&self, reader: &Reader, feeds: &[&Feed], query: &Query) -> Result<BTreeSet<GroupResource>> {
         let requested_resources: BTreeSet<_> = match (self.kind.is_empty(), &self.node) {
-            (true, None) => return Ok(reader.resources(feeds)),
+            (true, None) => return reader.resources_for(feeds, query).await,
             (true, Some(_)) => [GroupResource::new("", "pods")].into(),
             (false, _) => {
                 self.kind.iter().map(|kind| Ok(reader.kind(kind)?.resource.clone())).collect::<Result<_>>()?

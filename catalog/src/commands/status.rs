@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use etcd_sync_catalog_core::feed::{Alias, Source};
 use etcd_sync_catalog_core::pair::{Freshness, State};
+use etcd_sync_catalog_store::Usage;
 use serde::Serialize;
 
 use super::Common;
@@ -36,7 +37,7 @@ pub async fn run(_args: Args, common: Common) -> Result<ExitCode> {
     let mut all_current = true;
     for feed in &reader.feeds {
         let freshness = reader.freshness(feed);
-        let usage = reader.store.object_usage(&feed.cluster).await?;
+        let Usage { rows, flagged: flagged_rows, bytes } = reader.store.object_usage(&feed.cluster).await?;
         all_current &= freshness.state == State::Current;
         let source = match feed.source {
             Source::Etcd => "etcd",
@@ -54,13 +55,10 @@ pub async fn run(_args: Args, common: Common) -> Result<ExitCode> {
             &freshness.timeline.to_string(),
             &freshness.revision.to_string(),
             &freshness.short_age(),
-            &usage.rows.to_string(),
-            &usage.flagged.to_string(),
+            &rows.to_string(),
+            &flagged_rows.to_string(),
             &reasons.join("; "),
         ];
-        let rows = usage.rows;
-        let flagged_rows = usage.flagged;
-        let bytes = usage.bytes;
         let item = Item { freshness: &freshness, timeline_reason: &feed.timeline_reason, rows, flagged_rows, bytes };
         printer.item(&item, &cells)?;
     }

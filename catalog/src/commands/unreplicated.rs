@@ -1,6 +1,5 @@
 //! The command `unreplicated`.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -8,6 +7,7 @@ use anyhow::Result;
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::pair::{ChangeKind, Freshness, Replication, State, partner};
 use etcd_sync_catalog_core::query::{Column, Order, Query, format_time};
+use etcd_sync_catalog_core::row::Row;
 use serde::Serialize;
 
 use super::Common;
@@ -66,10 +66,10 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         standby: &replication.standby,
         too_large: &replication.too_large,
     })?;
-    let counts = print_changes(&mut printer, &reader, feed, &replication, &args.namespaces).await?;
+    let changes = print_changes(&mut printer, &reader, feed, &replication, &args.namespaces).await?;
     // The horizon is read last, because the history can be trimmed while the list is printed.
     let gaps = replication.gaps(feed, reader.store.horizon(&cluster).await?.deletions);
-    let mut lines = footer(&counts, &replication, &assessed, gaps.is_empty());
+    let mut lines = footer(changes, &replication, &assessed, gaps.is_empty());
     lines.extend((!args.namespaces.is_empty()).then(|| "-n limits only the list, not the totals.".to_owned()));
     printer.footer(lines)?;
     if assessed[1..].iter().any(|standby| standby.state != State::Current) && !replication.promoted {
@@ -78,7 +78,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     if !gaps.is_empty() {
         return no_verdict(printer, &cluster, &gaps);
     }
-    let (verdict, code) = if !counts.is_empty() || replication.skips_changes() {
+    let (verdict, code) = if changes > 0 || replication.skips_changes() {
         ("unreplicated", ExitCode::from(EXIT_ATTENTION))
     } else if assessed.iter().any(|feed| feed.state != State::Current) {
         ("stale", ExitCode::from(EXIT_ATTENTION))
@@ -115,8 +115,8 @@ async fn print_changes(
     feed: &Feed,
     replication: &Replication,
     namespaces: &[String],
-) -> Result<BTreeMap<ChangeKind, u64>> {
-    let mut counts = BTreeMap::new();
+) -> Result<u64> {
+    let mut changes = 0;
     for removed in [false, true] {
         let mut rows = reader.rows(Query {
             clusters: vec![feed.cluster.clone()],
@@ -127,7 +127,7 @@ async fn print_changes(
         });
         while let Some(stored) = rows.next().await? {
             let Some(change) = replication.change(&stored) else { continue };
-            *counts.entry(change).or_default() += 1;
+            changes += 1;
             let row = &stored.row;
             if !namespaces.is_empty() && !namespaces.contains(&row.namespace) {
                 continue;
@@ -135,27 +135,20 @@ async fn print_changes(
             let (revision, time_ms) =
                 stored.ended.map_or((row.revision, stored.synced_ms), |ended| (ended.position.revision, ended.time_ms));
             let resource = row.resource.to_string();
-            let namespace = &row.namespace;
-            let name = &row.name;
-            let key = &row.key;
+            let Row { namespace, name, key, .. } = row;
             let item = Item { change, resource, namespace, name, key, revision, time: format_time(time_ms) };
             printer
                 .item(&item, &[change.name(), &item.resource, namespace, name, &revision.to_string(), &item.time])?;
         }
     }
-    Ok(counts)
+    Ok(changes)
 }
 
-fn footer(
-    counts: &BTreeMap<ChangeKind, u64>,
-    replication: &Replication,
-    assessed: &[Freshness],
-    is_complete: bool,
-) -> Vec<String> {
+fn footer(changes: u64, replication: &Replication, assessed: &[Freshness], is_complete: bool) -> Vec<String> {
     let standby = &replication.standby;
     let checkpoint = replication.applied.revision;
     let primary = &assessed[0];
-    let objects = common_text::count(counts.values().sum(), "object");
+    let objects = common_text::count(changes, "object");
     let mut lines = vec![if replication.promoted {
         format!("{standby} was promoted with the checkpoint at revision {checkpoint}.")
     } else {

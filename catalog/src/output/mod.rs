@@ -106,6 +106,13 @@ impl Printer {
         self.try_io(Write::flush)
     }
 
+    /// Prints the result of a change: a sentence for people, or a document.
+    pub fn print_outcome(output: Output, sentence: &str, document: &impl Serialize) -> Result<()> {
+        let mut printer = Printer::new(output, &[]);
+        printer.lines([sentence])?;
+        if output == Output::Table { printer.finish() } else { printer.print_single(document) }
+    }
+
     /// Ends the output.
     pub fn finish(mut self) -> Result<()> {
         let text = match &mut self.format {

@@ -65,12 +65,9 @@ impl Check<'_> {
 
     /// Whether the Namespace exists, and the retained history shows no deletion of it, no other UID and no older object.
     async fn has_always_existed(&self, namespace: &str) -> Result<bool> {
-        let cluster = &self.feed.cluster;
-        let resource = namespaces();
-        let versions = self
-            .reader
-            .run(|store| store.versions(cluster, &resource, "", namespace, &Start::First, NAMESPACE_VERSIONS_MAX));
-        let versions = versions.await?;
+        let query = Query::object(&self.feed.cluster, namespaces(), "", namespace);
+        let versions =
+            self.reader.run(|store| store.versions_of(&query, &Start::First, NAMESPACE_VERSIONS_MAX)).await?;
         let Some(current) = versions.rows.iter().find(|version| version.ended.is_none()) else { return Ok(false) };
         let mut rows = versions.rows.iter();
         let has_same_uid =

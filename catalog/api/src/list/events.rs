@@ -8,6 +8,7 @@ use etcd_sync_catalog_core::query::{Column, FieldPath, Operator, Order, PathStep
 use etcd_sync_catalog_core::row::StoredRow;
 use serde::Deserialize;
 
+use super::source::Source;
 use crate::database::Reader;
 
 /// Maximum number of events of one object. The newest ones are kept.
@@ -15,7 +16,6 @@ const EVENTS_PER_OBJECT_MAX: usize = 100;
 /// Maximum number of bytes of one object's events, which is Kubernetes' limit for annotations.
 const BYTES_PER_OBJECT_MAX: usize = 256 << 10;
 const OBJECTS_PER_QUERY: usize = 500;
-const EVENTS_PER_PAGE: u32 = 1_000;
 
 /// The JSON of events, newest first, by the cluster and the UID of their objects.
 #[derive(Debug, Default)]
@@ -40,17 +40,11 @@ impl Events {
         let mut seen_uids = BTreeSet::new();
         let rows: Vec<_> = rows.into_iter().filter(|one| seen_uids.insert(&one.row.uid)).collect();
         for rows in rows.chunks(OBJECTS_PER_QUERY) {
-            let query = query(cluster, rows);
-            let mut start = Start::First;
-            loop {
-                let page = reader.run(|store| store.page(&query, &start, EVENTS_PER_PAGE)).await?;
-                for json in page.rows.into_iter().map(|event| event.row.object.0) {
-                    let Ok(event) = serde_json::from_str::<Event>(&json) else { continue };
-                    add(by_uid.entry(event.involved_object.uid).or_default(), json);
-                }
-                let Some(cursor) = page.next else { break };
-                start = Start::After(cursor);
-            }
+            let add_event = |stored: StoredRow| {
+                let Ok(event) = serde_json::from_str::<Event>(&stored.row.object.0) else { return };
+                add(by_uid.entry(event.involved_object.uid).or_default(), stored.row.object.0);
+            };
+            Source::query(query(cluster, rows)).for_each(reader, Start::First, add_event).await?;
         }
         Ok(())
     }

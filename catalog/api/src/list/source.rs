@@ -2,11 +2,13 @@
 
 use common_apiserver::status::Result;
 use etcd_sync_catalog_core::query::{Query, Start};
+use etcd_sync_catalog_core::row::StoredRow;
 use etcd_sync_catalog_store::Page;
 
 use crate::database::Reader;
 
-const VERSIONS_PER_COUNT: u32 = 1_000;
+/// Maximum number of rows that [`Source::for_each`] reads in one transaction.
+const ROWS_PER_PAGE: u32 = 1_000;
 
 /// The rows of a list.
 #[derive(Debug)]
@@ -56,15 +58,21 @@ impl Source {
     }
 
     /// Counts the rows from `start` on.
-    pub async fn count(&self, reader: &Reader, mut start: Start) -> Result<u64> {
+    pub async fn count(&self, reader: &Reader, start: Start) -> Result<u64> {
         if let Source::Query(query) = self {
             return reader.run(|store| store.count(query, &start)).await;
         }
         let mut count = 0;
+        self.for_each(reader, start, |_| count += 1).await?;
+        Ok(count)
+    }
+
+    /// Visits the rows from `start` on.
+    pub async fn for_each(&self, reader: &Reader, mut start: Start, mut visit: impl FnMut(StoredRow)) -> Result<()> {
         loop {
-            let page = self.page(reader, &start, VERSIONS_PER_COUNT).await?;
-            count += page.rows.len() as u64;
-            let Some(cursor) = page.next else { return Ok(count) };
+            let page = self.page(reader, &start, ROWS_PER_PAGE).await?;
+            page.rows.into_iter().for_each(&mut visit);
+            let Some(cursor) = page.next else { return Ok(()) };
             start = Start::After(cursor);
         }
     }

@@ -47,6 +47,14 @@ pub struct Query {
     pub order: Vec<Order>,
 }
 
+impl Query {
+    /// Selects one object.
+    pub fn object(cluster: &str, resource: GroupResource, namespace: &str, name: &str) -> Query {
+        let [clusters, namespaces, names] = [cluster, namespace, name].map(|text| vec![text.to_owned()]);
+        Query { resources: vec![resource], clusters, namespaces, names, ..Query::default() }
+    }
+}
+
 /// A condition on a label or a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requirement<K> {

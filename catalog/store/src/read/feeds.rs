@@ -5,7 +5,7 @@ use etcd_sync_catalog_core::kind::Kind;
 use etcd_sync_catalog_core::query::At;
 use etcd_sync_catalog_core::row::Position;
 
-use crate::database::Record;
+use crate::database::{Record, Value};
 use crate::error::{Error, unavailable};
 use crate::record;
 use crate::store::Store;
@@ -50,10 +50,19 @@ impl Store {
 
     /// The discovery data of all clusters, each entry with its cluster.
     pub async fn kinds(&self) -> Result<Vec<(String, Kind)>, Error> {
-        let sql = "SELECT cluster, discovery FROM catalog_kinds ORDER BY cluster, \"group\", resource";
+        self.kinds_for(None).await
+    }
+
+    /// With a group, only the part of [`Store::kinds`] that it can serve: its own kinds, and those of the core group.
+    pub async fn kinds_for(&self, group: Option<&str>) -> Result<Vec<(String, Kind)>, Error> {
+        let values = Vec::from_iter(group.map(|group| Value::from(record::stored_key(group).into_owned())));
+        let condition =
+            group.map_or("", |_| "WHERE cluster IN (SELECT cluster FROM catalog_feeds) AND \"group\" IN ('', $1)");
+        let sql =
+            format!("SELECT cluster, discovery FROM catalog_kinds {condition} ORDER BY cluster, \"group\", resource");
         let damaged = |_| unavailable("the discovery data in the table catalog_kinds is damaged");
         let read = |row: &Record| Ok((row.get(0)?, serde_json::from_str(&row.get::<String>(1)?).map_err(damaged)?));
-        self.read_once(sql, &[]).await?.iter().map(read).collect()
+        self.read_once(&sql, &values).await?.iter().map(read).collect()
     }
 
     /// The size of a cluster's rows. It is read from counters, so this is fast.

@@ -1,6 +1,5 @@
 //! Runs queries.
 
-use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::query::{Cursor, Query, Start};
 use etcd_sync_catalog_core::row::StoredRow;
 
@@ -83,23 +82,8 @@ impl Store {
         found.first().map(|record| Table::Current.read(record)).transpose()
     }
 
-    /// Reads the retained versions of one object, newest first, including the current one.
-    pub async fn versions(
-        &self,
-        cluster: &str,
-        resource: &GroupResource,
-        namespace: &str,
-        name: &str,
-        start: &Start,
-        limit: u32,
-    ) -> Result<Page, Error> {
-        let [clusters, namespaces, names] = [cluster, namespace, name].map(|text| vec![text.to_owned()]);
-        let query = Query { resources: vec![resource.clone()], clusters, namespaces, names, ..Query::default() };
-        self.versions_of(&query, start, limit).await
-    }
-
-    /// As [`Store::versions`], for the object with the query's first cluster, resource, namespace and name. Of its other
-    /// conditions, only the views apply.
+    /// Reads the retained versions of one object, newest first, including the current one. The object has the query's
+    /// first cluster, resource, namespace and name. Of its other conditions, only the views apply.
     pub async fn versions_of(&self, query: &Query, start: &Start, limit: u32) -> Result<Page, Error> {
         let engine = self.database.engine();
         let order = SortKey::newest_first();

@@ -161,6 +161,9 @@ impl<'a> Builder<'a> {
             let timeline = parameters.bind(after.timeline);
             let revision = parameters.bind(after.revision);
             conditions.push(format!("({columns}) > ({timeline}, {revision})"));
+            // This condition is redundant, but `resources_list` has its columns, so unchanged rows are not read.
+            let later = format!("SELECT cluster FROM catalog_feeds WHERE timeline > {timeline}");
+            conditions.extend((!query.removed).then(|| format!("(r.revision > {revision} OR r.cluster IN ({later}))")));
         }
         match query.waiting {
             Waiting::Exclude => conditions.push("NOT r.waiting".to_owned()),

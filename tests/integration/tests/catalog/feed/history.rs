@@ -73,7 +73,8 @@ async fn ensure_history(catalog: &Catalog, events: &[Event]) -> Result<()> {
     }
     let (store, resource) = (catalog.database.store().await?, GroupResource::new("", "configmaps"));
     for (name, expected) in &expected {
-        let stored = store.versions(PRIMARY, &resource, "shop", name, &Start::First, 1_000).await?.rows;
+        let query = Query::object(PRIMARY, resource.clone(), "shop", name);
+        let stored = store.versions_of(&query, &Start::First, 1_000).await?.rows;
         let versions = stored.iter().map(|stored| {
             let end = stored.ended.map(|end| (end.position.revision, end.deleted));
             (stored.row.revision, value_of(stored.row.object.0.as_bytes()), end)

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use etcd_sync_catalog_core::kind::GroupResource;
-use etcd_sync_catalog_core::query::Start;
+use etcd_sync_catalog_core::query::{Query, Start};
 use etcd_sync_catalog_core::row::{Flag, Row};
 use etcd_sync_core::link::history::content_hash;
 use etcd_sync_harness::catalog::{Catalog, PRIMARY};
@@ -26,7 +26,7 @@ fn has_value(row: &Row, value: &str) -> bool {
 
 async fn versions(catalog: &Catalog, resource: &str, name: &str) -> Result<usize> {
     let (store, resource) = (catalog.database.store().await?, GroupResource::new("", resource));
-    Ok(store.versions(PRIMARY, &resource, "shop", name, &Start::First, 100).await?.rows.len())
+    Ok(store.versions_of(&Query::object(PRIMARY, resource, "shop", name), &Start::First, 100).await?.rows.len())
 }
 
 #[tokio::test(flavor = "multi_thread")]

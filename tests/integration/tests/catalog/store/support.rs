@@ -195,8 +195,9 @@ pub fn summarize(rows: &[StoredRow]) -> String {
 /// All retained versions of an object, read in pages of two.
 pub async fn versions(store: &Store, cluster: &str, path: &str) -> Result<Vec<StoredRow>, Error> {
     let (object, mut rows, mut start) = (row(path, 0, json!({})).row, Vec::new(), Start::First);
+    let query = Query::object(cluster, object.resource, &object.namespace, &object.name);
     loop {
-        let page = store.versions(cluster, &object.resource, &object.namespace, &object.name, &start, 2).await?;
+        let page = store.versions_of(&query, &start, 2).await?;
         rows.extend(page.rows);
         let Some(cursor) = page.next else { return Ok(rows) };
         start = Start::After(cursor);

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use etcd_sync_catalog_core::kind::GroupResource;
-use etcd_sync_catalog_core::query::Start;
+use etcd_sync_catalog_core::query::{Query, Start};
 use etcd_sync_harness::catalog::Catalog;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::kube::{objects, path};
@@ -173,7 +173,8 @@ async fn a_restart_applies_missed_changes_and_new_redaction(site: &Site, catalog
     site.await_same(catalog, "edge", CONFIG_MAPS).await?;
     let versions = async |catalog: &Catalog| {
         let (store, resource) = (catalog.database.store().await?, GroupResource::new("", "configmaps"));
-        anyhow::Ok(store.versions("edge", &resource, NAMESPACE, "c4", &Start::default(), 10).await?.rows)
+        let query = Query::object("edge", resource, NAMESPACE, "c4");
+        anyhow::Ok(store.versions_of(&query, &Start::default(), 10).await?.rows)
     };
     assert!(versions(catalog).await?.iter().filter(|stored| stored.row.object.0.contains(MARKER)).count() == 2);
 
