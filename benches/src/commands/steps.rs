@@ -16,7 +16,8 @@ pub const STATE: &[Work] = &[(ReadKeys, Primary, Group::PrimarySystem), (ReadKey
 const KEYS: &[Work] = &[(ReadKeys, Primary, Scope), (ReadKeys, Standby, Scope)];
 pub const VALUES: &[Work] = &[(ReadValues, Primary, Scope), (ReadValues, Standby, Scope)];
 const SOURCE: &[Work] = &[(ReadValues, Primary, Scope), (ReadValues, Primary, Leases)];
-const END_PODS: &[Work] = &[(ReadKeys, Primary, Pods), (Delete, Primary, Pods)];
+/// Only a Pod's value shows whether it uses a volume that the standby takes over.
+const END_PODS: &[Work] = &[(ReadValues, Primary, Pods), (Delete, Primary, Pods)];
 
 pub enum Step {
     Measure(Job),
