@@ -13,7 +13,6 @@ use common_text::UnixMs;
 use etcd_sync_config::reads::pace::{ReadLimiter, ReadThrottle};
 use etcd_sync_model::compare::check::CheckReport;
 use etcd_sync_pair::compare::exact::{Baseline, CompareOptions};
-use etcd_sync_pair::compare::page_boundaries::PageBoundaries;
 use etcd_sync_pair::pair::Pair;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, interval_at, timeout};
@@ -98,8 +97,6 @@ struct Worker {
     pair: Pair,
     board: Arc<StatusBoard>,
     pace: Arc<ReadLimiter>,
-    /// The page boundaries from the last comparison of any worker.
-    boundaries: watch::Sender<PageBoundaries>,
     sequence: watch::Sender<Sequence>,
 }
 
@@ -108,7 +105,6 @@ impl Checks {
     pub fn start(config: Arc<MonitorConfig>, pair: Pair, board: Arc<StatusBoard>) -> Checks {
         let pace = Arc::new(ReadLimiter::new(config.args.check_keys_per_second, config.args.check_bytes_per_second));
         let incremental = IncrementalChecker::start(Arc::clone(&config), pair.clone());
-        let boundaries = watch::Sender::default();
         let worker = |mode| {
             let (results, ended) = watch::channel((0, None));
             let sequence = watch::Sender::default();
@@ -119,7 +115,6 @@ impl Checks {
                 pair: pair.clone(),
                 board: Arc::clone(&board),
                 pace: Arc::clone(&pace),
-                boundaries: boundaries.clone(),
                 sequence: sequence.clone(),
             };
             tokio::spawn(worker.work(results));
@@ -251,11 +246,7 @@ impl Worker {
             let report = match self.mode {
                 CheckMode::Incremental => self.incremental.report().await.map(Ok),
                 CheckMode::Keys | CheckMode::Values => {
-                    let mut boundaries = self.boundaries.borrow().clone();
-                    let compared = self.compare(number, started_ms, deep, &mut boundaries).await;
-                    if compared.is_ok() {
-                        self.boundaries.send_replace(boundaries);
-                    }
+                    let compared = self.compare(number, started_ms, deep).await;
                     Some(self.reset_incremental_baseline(compared).await)
                 }
             };
@@ -293,13 +284,7 @@ impl Worker {
         report
     }
 
-    async fn compare(
-        &self,
-        number: u64,
-        started_ms: UnixMs,
-        deep: bool,
-        boundaries: &mut PageBoundaries,
-    ) -> Result<(CheckReport, Option<Baseline>)> {
+    async fn compare(&self, number: u64, started_ms: UnixMs, deep: bool) -> Result<(CheckReport, Option<Baseline>)> {
         // Reload the encryption configuration, because a key may have been added.
         let encryption = self.config.shared.encryption()?;
         let progress = (AtomicU64::new(0), AtomicU64::new(0));
@@ -321,10 +306,12 @@ impl Worker {
             },
         };
         let reports = self.board.history(|history| [false, true].map(|deep| history.last(deep)));
+        // The comparison learns the number of keys only range by range.
+        let last_total = reports.iter().flatten().map(|(.., report)| report.compared).max().unwrap_or(0);
         let mut differing = self.incremental.mismatched();
         differing
             .extend(reports.into_iter().flatten().flat_map(|(.., report)| mismatched(&report).collect::<Vec<_>>()));
-        let compared = timeout(limit, self.pair.compare_with_baseline(&options, boundaries, &differing));
+        let compared = timeout(limit, Box::pin(self.pair.compare(&options, &differing, &|_| {})));
         tokio::pin!(compared);
         let mut ticks = interval(PROGRESS_INTERVAL);
         loop {
@@ -338,7 +325,7 @@ impl Worker {
                 },
                 _ = ticks.tick() => {
                     let done = progress.0.load(Ordering::Relaxed);
-                    let total = progress.1.load(Ordering::Relaxed);
+                    let total = progress.1.load(Ordering::Relaxed).max(last_total);
                     self.board.set_progress(deep, Some(Running { deep, started_ms, done, total }));
                 }
             }

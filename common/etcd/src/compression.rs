@@ -70,6 +70,11 @@ impl CompressionPolicy {
                 || (self.configured_mode == Compression::Auto && is_bottleneck))
     }
 
+    /// Whether a response has shown that the server is nearby.
+    pub(crate) fn has_low_latency(&self) -> bool {
+        self.seen().has_low_latency
+    }
+
     /// Records a latency sample.
     pub(crate) fn on_round_trip(&self, took: Duration) {
         let mut seen = self.seen();

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use common_etcd_core::cluster_id::ClusterId;
 use common_etcd_core::kv::{KeyRange, KeyValue, Revision, successor};
 use common_etcd_core::request::{Page, ReadRange};
-use futures_util::stream::{self, BoxStream};
 
 use crate::cluster::{Etcd, Identity, Inner};
 use crate::connection::Method;
@@ -19,47 +18,6 @@ pub(crate) const RANGE: Method = Method { is_compressible: true, ..Method::new("
 
 /// `RangeRequest.SortTarget.VALUE`.
 pub(crate) const SORT_BY_VALUE: i32 = 4;
-
-/// Target size of a page.
-const PAGE_BYTES: usize = 1 << 20;
-/// Maximum factor by which the key limit grows from one page to the next.
-const PAGE_GROWTH_MAX: i64 = 8;
-/// The key limit of a page does not grow beyond this.
-const GROWN_PAGE_KEYS_MAX: i64 = 2_000;
-
-/// A range that is read page by page: [`Etcd::pages`].
-pub struct Pages<'a> {
-    etcd: &'a Etcd,
-    next: Option<ReadRange>,
-    /// Maximum keys per page, halved after each oversized response.
-    limit_max: i64,
-}
-
-impl<'a> Pages<'a> {
-    /// The pages as a stream, so that several ranges can be read concurrently.
-    pub fn into_stream(self) -> BoxStream<'a, Result<Page, Error>> {
-        Box::pin(stream::try_unfold(self, |mut pages| async move { Ok(pages.next().await?.map(|page| (page, pages))) }))
-    }
-
-    /// Reads the next page, or returns `None` after the last. Fails like [`Etcd::read`].
-    pub async fn next(&mut self) -> Result<Option<Page>, Error> {
-        let Some(request) = &mut self.next else { return Ok(None) };
-        let page = loop {
-            match self.etcd.read(request.clone()).await {
-                Err(Error::MessageTooLarge { .. }) if request.limit > 1 => {
-                    request.limit /= 2;
-                    self.limit_max = request.limit;
-                }
-                page => break page?,
-            }
-        };
-        let fitting = (PAGE_BYTES * page.kvs.len() / page.size_bytes().max(1)) as i64;
-        let limit = fitting.min(request.limit.saturating_mul(PAGE_GROWTH_MAX)).min(self.limit_max).max(1);
-        self.next =
-            self.next.take().and_then(|asked| Some(ReadRange { range: page.rest(asked.range)?, limit, ..asked }));
-        Ok(Some(page))
-    }
-}
 
 impl Etcd {
     /// Reads the cluster's ID and current revision, with a linearizable read of
@@ -112,12 +70,6 @@ impl Etcd {
             more: response.more,
             count: response.count,
         })
-    }
-
-    /// Reads a range in pages. The first has `limit` keys. Later ones hold about 1 MiB, so that small values cost few
-    /// round trips. A page that is too large to receive is read again with fewer keys.
-    pub fn pages(&self, request: ReadRange) -> Pages<'_> {
-        Pages { etcd: self, limit_max: request.limit.max(GROWN_PAGE_KEYS_MAX), next: Some(request) }
     }
 
     /// Returns the number of keys in a range, and the revision of the count.

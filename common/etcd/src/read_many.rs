@@ -24,6 +24,12 @@ const BATCH: Method = Method { is_compressible: true, response_bytes_max: 2 << 2
 /// Maximum concurrent transactions.
 const BATCHES_AT_ONCE: usize = 8;
 
+/// The values in each batch of the first round. Values of 100 KB, such as CRDs, still fit.
+const FIRST_BATCH_VALUES: usize = 16;
+
+/// Maximum factor by which batches grow from one round to the next.
+const BATCH_GROWTH_MAX: usize = 8;
+
 /// Maximum concurrent unbatched reads, each of which can return 1.5 MiB.
 const SINGLE_READS_AT_ONCE: usize = 16;
 
@@ -33,9 +39,9 @@ impl Etcd {
     ///
     /// The results are those of [`Etcd::read`], except that a key-only read of more than one key may omit leases.
     pub fn read_many(&self, requests: Vec<ReadRange>) -> BoxStream<'_, Result<Page, Error>> {
-        // Start with one batch to learn the value sizes, because etcd builds even oversized responses in full.
-        let batches = if requests.iter().all(|request| request.keys_only) { BATCHES_AT_ONCE } else { 1 };
-        let rounds = BatchReader { etcd: self, rest: requests.into(), batch_size: usize::MAX, batches };
+        // Start with small batches to learn the value sizes, because etcd sends even oversized responses in full.
+        let batch_size = if requests.iter().all(|request| request.keys_only) { usize::MAX } else { FIRST_BATCH_VALUES };
+        let rounds = BatchReader { etcd: self, rest: requests.into(), batch_size, batches: BATCHES_AT_ONCE };
         stream::unfold(rounds, |mut rounds| async move { Some((rounds.next().await?, rounds)) }).flatten().boxed()
     }
 
@@ -96,10 +102,9 @@ impl<'a> BatchReader<'a> {
         }
         let reads: Vec<_> = batches.iter().map(|batch| etcd.read_batch(batch)).collect();
         let responses = join_all(reads).await;
-        let is_small =
-            |pages: &Vec<Page>| pages.iter().map(Page::size_bytes).sum::<usize>() < BATCH.response_bytes_max / 4;
-        let can_grow = responses.iter().all(|response| response.as_ref().is_ok_and(is_small));
-        self.batch_size = if can_grow { size * 2 } else { size };
+        let sizes = responses.iter().flatten().map(|pages| pages.iter().map(Page::size_bytes).sum::<usize>());
+        let growth = sizes.max().map_or(1, |largest| BATCH.response_bytes_max / 2 / largest.max(1));
+        self.batch_size = size.saturating_mul(growth.clamp(1, BATCH_GROWTH_MAX));
         self.batches = BATCHES_AT_ONCE;
         let mut results = Vec::new();
         for (batch, response) in batches.into_iter().zip(responses) {

@@ -14,10 +14,13 @@ mod tests;
 use std::collections::VecDeque;
 
 use self::page_size::LaneLimit;
-pub use self::page_size::{PageBudget, PageSizer};
+pub use self::page_size::{PageBudget, PageSizer, directory};
 use self::parts::{PART_PAGES_MAX, Part, Parts};
 use crate::kv::{KeyRange, KeyValue, Revision};
 use crate::request::{Page, ReadRange};
+
+/// A reader that lists keys before their values samples the size of one value among so many.
+pub const KEYS_PER_SAMPLE: usize = 64;
 
 /// Minimum keys for splitting a range. Below this, the count requests cost more than they save.
 const PART_KEYS_MIN: u64 = 500;
@@ -109,7 +112,7 @@ impl ReadId {
 }
 
 /// Identifies a stream of one pager.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StreamId(u64);
 
 /// One page of results, with the key range that it covers completely.
@@ -266,17 +269,6 @@ impl Pager {
     /// Uses half as many lanes, because the link is congested. They grow again with pages that arrive in time.
     pub fn halve_lanes(&mut self) {
         self.lanes_max.timed_out();
-    }
-
-    /// Continues at another revision, as after a compaction. Requests in flight are outdated, and the `unfinished` pages, oldest first,
-    /// are read again.
-    pub fn restart_at(&mut self, revision: Revision, unfinished: impl DoubleEndedIterator<Item = RangePage>) {
-        self.options.revision = revision;
-        self.parts.forget_probes();
-        let pages = unfinished.map(|page| (Part::rest(page.range), page.is_ordered));
-        for (part, is_ordered) in pages.chain(self.lanes.drain(..).map(|lane| (lane.rest, lane.is_ordered))).rev() {
-            if is_ordered { self.ordered.push_front(part) } else { self.parts.add(part) }
-        }
     }
 
     /// Enables reading long ranges as [streams](ReadId::stream). All pages of a stream are read at the revision of its

@@ -139,7 +139,7 @@ impl PageSizer {
 }
 
 /// The resource directory of a key, such as `/registry/secrets`.
-fn directory(key: &[u8]) -> &[u8] {
+pub fn directory(key: &[u8]) -> &[u8] {
     &key[..(0..key.len()).filter(|&at| key[at] == b'/').take(3).last().unwrap_or(0)]
 }
 

@@ -134,13 +134,6 @@ impl Parts {
         }
     }
 
-    /// Abandons the probes in flight, and schedules their parts to be probed again.
-    pub(super) fn forget_probes(&mut self) {
-        while let Some(part) = self.probes.keys().next().copied().and_then(|id| self.take_probed(id)) {
-            self.add(part.probed());
-        }
-    }
-
     /// Removes the first part, merged with adjacent ones up to `keys_max` keys. Returns `None` if there is no part, or
     /// while the sizes are still being probed.
     pub(super) fn take(&mut self, keys_max: u64) -> Option<Part> {

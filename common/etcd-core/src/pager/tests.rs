@@ -61,10 +61,6 @@ proptest! {
             match choice {
                 0..10 => pager.on_timeout(id),
                 10..20 => pager.on_too_large(id),
-                20..30 => {
-                    pager.restart_at(7, std::iter::empty());
-                    in_flight.clear();
-                }
                 _ => {
                     let response = match id.stream() {
                         Some(_) if choice > 60 => Page { count: Page::UNCOUNTED, ..serve(&keys, &ReadRange { limit: 10, ..request }) },

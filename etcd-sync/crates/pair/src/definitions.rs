@@ -9,13 +9,13 @@ use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, Kinds, crd_name};
-use futures_util::TryStreamExt;
 
 use crate::cluster::read::Scan;
 use crate::pair::Pair;
 use crate::record::snapshot::read_snapshot;
 
 const KEYS_PAGE: i64 = 5_000;
+const VALUES_PAGE: i64 = 8;
 
 /// Adds the kinds of the CRDs that a streaming link has copied. Returns the keys of the primary's other CRDs, which the
 /// caller must read from the primary.
@@ -33,28 +33,25 @@ pub async fn learn_copied_kinds(
         return Ok(Vec::new());
     }
     let record = read_snapshot(&pair.standby, &pair.keys).await?;
-    let mut learned = HashSet::new();
+    let mut learned: HashSet<Bytes> = HashSet::new();
     if let Some(checkpoint) = record.streaming().filter(|at| scope.matches(&at.scope) && record.condition.is_none()) {
         let applied = checkpoint.revision.get() - Revision::from(checkpoint.offset > 0);
         let is_copied = |kv: &&KeyValue| {
             let is_paused = crd_name(scope, &kv.key).is_some_and(|name| record.paused_kinds.0.contains_key(name));
             kv.mod_revision <= applied && scope.in_scope(&kv.key) && !is_paused
         };
-        let keys = Vec::from_iter(originals.iter().filter(is_copied).map(|kv| kv.key.clone()));
-        let mut copies = pair.standby.get_many(keys, 0);
-        while let Some(found) = copies.try_next().await? {
-            let Some(copy) = found else { continue };
+        let copied: HashSet<&Bytes> = originals.iter().filter(is_copied).map(|kv| &kv.key).collect();
+        let learn = |copy: KeyValue| {
             // The synchronizer has not decided yet whether a later change pauses the kind.
             let written = StandbyRevision(copy.mod_revision);
-            if written > checkpoint.seen && !checkpoint.own.contains(written) {
-                continue;
+            if !copied.contains(&copy.key) || written > checkpoint.seen && !checkpoint.own.contains(written) {
+                return None;
             }
-            encryption.unwrap_keys(std::slice::from_ref(&copy)).await;
-            if let Ok(plain) = encryption.keyring.decrypt(&copy.key, &copy.value) {
-                kinds.learn(&plain);
-                learned.insert(Bytes::copy_from_slice(&copy.key));
-            }
-        }
+            kinds.learn(&encryption.keyring.decrypt(&copy.key, &copy.value).ok()?);
+            Some(Bytes::copy_from_slice(&copy.key))
+        };
+        let copies = Scan::objects(&pair.standby, encryption, scope.ranges_below(CRDS), VALUES_PAGE);
+        learned = copies.filter_map(learn).await?;
     }
     Ok(originals.into_iter().map(|kv| kv.key).filter(|key| !learned.contains(key)).collect())
 }

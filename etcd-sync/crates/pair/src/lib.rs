@@ -5,6 +5,7 @@
 //! [`Pair`](pair::Pair) holds both clients.
 
 pub mod api_server;
+pub mod chunks;
 pub mod cluster;
 pub mod compare;
 pub mod copy;

@@ -20,7 +20,6 @@ use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::verdict::CheckRecord;
 use etcd_sync_pair::compare::exact::{Baseline, CheckError, CompareOptions};
 use etcd_sync_pair::compare::follow::FollowError;
-use etcd_sync_pair::compare::page_boundaries::PageBoundaries;
 use etcd_sync_pair::compare::verdict::remove_arrived;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::read::read_within;
@@ -164,9 +163,8 @@ async fn compare(
         pace: None,
         progress: &|_, _| {},
     };
-    let mut boundaries = PageBoundaries::default();
     let mismatched = BTreeSet::new();
-    match tokio::time::timeout(limit, pair.compare_and_inspect(&options, &mut boundaries, &mismatched, inspect)).await {
+    match tokio::time::timeout(limit, pair.compare(&options, &mismatched, inspect)).await {
         Ok(compared) => compared.map_err(ComparisonError::Failed),
         Err(_) => Err(ComparisonError::TimedOut(limit)),
     }

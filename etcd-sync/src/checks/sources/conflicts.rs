@@ -77,7 +77,8 @@ impl<'a> Search<'a> {
         let SwitchOptions { config, encryption, .. } = *context;
         let start = async {
             // Chunks are processed synchronously, so unwrap the KMS data keys of sampled values in advance.
-            for prefix in config.scope.kubernetes_prefixes().filter(|_| encryption.config.is_some()) {
+            let has_kms = encryption.config.as_ref().is_some_and(|config| !config.kms_plugins().is_empty());
+            for prefix in config.scope.kubernetes_prefixes().filter(|_| has_kms) {
                 let (primary, standby) = tokio::try_join!(
                     read_sample(&pair.primary, prefix, &config.scope, SampleTarget::InScope),
                     read_sample(&pair.standby, prefix, &config.scope, SampleTarget::OutOfScope)

@@ -85,13 +85,17 @@ pub async fn run(config: Config, options: PlanArgs) -> Result<Ending> {
         .await
         .context("the plan is incomplete")?;
     planning.scope = Arc::new(Arc::unwrap_or_clone(planning.scope).with_definitions(start.guards.definitions.clone()));
+    let scope = Arc::clone(&planning.scope);
     // The preflight has already unwrapped the KMS data keys of its samples.
-    Box::pin(planning.add_scope(&pair)).await.context("the plan is incomplete")?;
-    let Planning { mut plan, scope, .. } = planning;
+    let ((), (leases, _), namespaces) = tokio::try_join!(
+        Box::pin(planning.add_scope(&pair)),
+        holds::leases(&pair.primary, &scope),
+        namespaces_of_both(&pair, &scope)
+    )
+    .context("the plan is incomplete")?;
+    let mut plan = planning.plan;
     let conflicts = plan.take_conflicts(&scope, served.as_ref());
-    let (leases, _) = holds::leases(&pair.primary, &scope).await.context("the plan is incomplete")?;
     // A primary without Leases runs no controllers, for example because it has only plain keys.
-    let namespaces = namespaces_of_both(&pair, &scope).await.context("the plan is incomplete")?;
     let controllers = (!leases.is_empty()).then(|| Controllers::new(&guarded, &namespaces, &leases, None));
     let ending_pods = if start.guards.ends_pods {
         let guards = Guards::new(&pair.standby, &pair.keys, &encryption, &guarded);

@@ -114,7 +114,10 @@ async fn commands_read_only_their_scope_from_the_primary() -> Result<()> {
     let daemon = link.daemon(&[])?;
     daemon.wait_line("Start Sync update", WAIT_TIMEOUT).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
+    let before = link.standby.sent_bytes().await?;
     run_within(&link, "check", &[], KEYS_BYTES_MAX).await?;
+    let sent = link.standby.sent_bytes().await? - before;
+    ensure!(sent < VALUES_BYTES_MAX / 4, "a check of keys reads no CRDs, but the standby sent {sent} bytes");
     run_within(&link, "check", &["--deep"], VALUES_BYTES_MAX).await?;
     for command in ["preflight", "drill"] {
         let output = run_within(&link, command, &[], VALUES_BYTES_MAX).await?;

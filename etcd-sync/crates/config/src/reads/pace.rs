@@ -5,6 +5,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::pager::KEYS_PER_SAMPLE;
 use tokio::time::Instant;
 
 /// After an idle period, a reader may use this much time's worth of the rate limit without waiting.
@@ -32,6 +33,13 @@ impl ReadCost {
     pub fn remote(kvs: &[KeyValue]) -> ReadCost {
         let bytes: usize = kvs.iter().map(|kv| KEY_OVERHEAD_BYTES + kv.key.len() + kv.value.len()).sum();
         ReadCost { bytes: bytes as u64, ..ReadCost::local(kvs) }
+    }
+
+    /// The bytes of listing these keys and sampling their values, which a scan reads before the values.
+    pub fn listing(kvs: &[KeyValue]) -> ReadCost {
+        let bytes: usize =
+            kvs.iter().map(|kv| KEY_OVERHEAD_BYTES + kv.key.len() + kv.value.len() / KEYS_PER_SAMPLE).sum();
+        ReadCost { keys: 0, bytes: bytes as u64 }
     }
 
     /// The cost of reading from the local site, where only keys count.

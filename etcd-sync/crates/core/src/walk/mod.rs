@@ -97,6 +97,7 @@ const FOLLOW_READS_MAX: usize = 3;
 /// The state of a walk. Call [`Walk::next_read`] until it returns `None`, and pass each response to [`Walk::page`].
 #[derive(Debug)]
 pub struct Walk {
+    ranges: Vec<KeyRange>,
     options: WalkOptions,
     lead: Pager,
     lead_pages: VecDeque<LeadPage>,
@@ -131,6 +132,7 @@ impl Walk {
             backlog_max: FOLLOW_READS_MAX,
         };
         Walk {
+            ranges: ranges.to_vec(),
             options,
             lead: Pager::new(ranges, lead),
             lead_pages: VecDeque::new(),
@@ -229,14 +231,9 @@ impl Walk {
         self.paused = true;
     }
 
-    /// See [`WalkOptions::prefetch`].
-    pub fn prefetches(&self) -> bool {
-        self.options.prefetch
-    }
-
-    /// The leading side, if it is read at a fixed revision.
-    pub fn pinned_lead(&self) -> Option<Side> {
-        (self.options.lead_revision != 0).then_some(self.options.lead)
+    /// The arguments of [`Walk::new`].
+    pub fn arguments(&self) -> (Vec<KeyRange>, WalkOptions) {
+        (self.ranges.clone(), self.options)
     }
 
     /// See [`Pager::use_streams`].
@@ -280,13 +277,6 @@ impl Walk {
     /// Number of leading keys walked, and their estimated total.
     pub fn progress(&self) -> (u64, u64) {
         (self.walked, self.lead.expected_keys().max(self.walked))
-    }
-
-    /// Continues at new revisions after a compaction. Buffered pages are read again.
-    pub fn rebase(&mut self, lead_revision: Revision, follow_revision: Revision) {
-        self.options.lead_revision = lead_revision;
-        self.options.follow_revision = follow_revision;
-        self.lead.restart_at(lead_revision, self.lead_pages.drain(..).map(|lead| lead.page));
     }
 
     fn is_buffered(&self, key: &[u8]) -> bool {

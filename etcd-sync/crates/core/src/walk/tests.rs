@@ -27,7 +27,7 @@ fn model(keys: &[u16]) -> Model {
 }
 
 proptest! {
-    /// For any keys and page limits, and across a rebase, each key of both sides is returned exactly once. With one
+    /// For any keys and page limits, each key of both sides is returned exactly once. With one
     /// lane, keys are sorted.
     #[test]
     fn a_walk_sees_every_key_once(
@@ -35,7 +35,6 @@ proptest! {
         follow in prop::collection::vec(0u16..300, 0..120),
         lead_limit in 1i64..40,
         follow_limit in 1i64..40,
-        rebase_after in 0usize..40,
         prefetch: bool,
         part_keys_max in 1u64..100,
         lanes in 1usize..7,
@@ -70,11 +69,6 @@ proptest! {
             // Responses arrive in any order.
             let Some((ticket, read)) = requested.remove(steps * 7 % requested.len().max(1)) else { break };
             steps += 1;
-            if steps == rebase_after {
-                requested.clear();
-                walk.rebase(0, 0);
-                continue;
-            }
             let page = match ticket.side {
                 Side::Primary => serve(&lead, &read, lead_limit),
                 Side::Standby => serve(&follow, &read, follow_limit),

@@ -7,13 +7,12 @@ use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::object::encryption::Keyring;
+use futures_util::TryStreamExt;
 
-use super::read::{Scan, get_objects};
+use super::read::Scan;
 
 /// Keys in one page.
 const PAGE: i64 = 5_000;
-/// Values that are read at once.
-const VALUES_AT_ONCE: usize = 200;
 
 /// The decoded objects of some ranges. A refresh lists the keys, and reads only the values that have changed.
 pub struct Mirror<T> {
@@ -38,9 +37,10 @@ impl<T> Mirror<T> {
             Scan::keys(etcd, self.ranges.clone(), PAGE).filter_map(with_revision).await?;
         self.known.retain(|key, (revision, _)| listed.get(key) == Some(revision));
         let changed = Vec::from_iter(listed.into_keys().filter(|key| !self.known.contains_key(key)));
-        for keys in changed.chunks(VALUES_AT_ONCE) {
-            let found = get_objects(etcd, encryption, keys.to_vec()).await?;
-            for kv in found {
+        let mut values = etcd.get_many(changed, 0);
+        while let Some(found) = values.try_next().await? {
+            encryption.unwrap_keys(found.as_slice()).await;
+            if let Some(kv) = found {
                 let decoded = (self.decode)(&encryption.keyring, &kv);
                 self.known.insert(Bytes::copy_from_slice(&kv.key), (kv.mod_revision, decoded));
             }

@@ -1,37 +1,32 @@
 //! Reads that need several requests, or a past revision.
 
 use bytes::Bytes;
-use common_etcd::{Error, Etcd, Pages};
+use common_etcd::{Error, Etcd, Pages, ScanOptions};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, prefix_end, printable, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::scope::STATE_ROOT;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::TryStreamExt;
 
-/// The long ranges that [`Scan::for_each_unordered`] reads concurrently.
-const RANGES_AT_ONCE: usize = 16;
-
-/// Reads ranges one after the other, each with [`Etcd::pages`].
+/// Reads ranges in their order, with [`Etcd::scan`].
 pub struct Scan<'a> {
     etcd: &'a Etcd,
-    ranges: std::vec::IntoIter<KeyRange>,
-    limit: i64,
-    keys_only: bool,
-    revision: Revision,
+    ranges: Vec<KeyRange>,
+    options: ScanOptions,
     encryption: Option<&'a Encryption>,
-    pages: Option<Pages<'a>>,
+    pages: Option<Pages>,
 }
 
 impl<'a> Scan<'a> {
-    /// Reads the newest keys without their values. The first page of each range has `limit` keys.
+    /// Reads the newest keys without their values. The first page of each range has at most `limit` keys.
     pub fn keys(etcd: &'a Etcd, ranges: impl Into<Vec<KeyRange>>, limit: i64) -> Self {
-        let ranges = ranges.into().into_iter();
-        Scan { etcd, ranges, limit, keys_only: true, revision: 0, encryption: None, pages: None }
+        let options = ScanOptions { limit, keys_only: true, ..ScanOptions::default() };
+        Scan { etcd, ranges: ranges.into(), options, encryption: None, pages: None }
     }
 
     /// Like [`Scan::keys`], with the values.
     pub fn values(etcd: &'a Etcd, ranges: impl Into<Vec<KeyRange>>, limit: i64) -> Self {
-        Scan { keys_only: false, ..Scan::keys(etcd, ranges, limit) }
+        Scan { options: ScanOptions { limit, ..ScanOptions::default() }, ..Scan::keys(etcd, ranges, limit) }
     }
 
     /// Like [`Scan::values`], and the values are ready to be decrypted.
@@ -41,46 +36,30 @@ impl<'a> Scan<'a> {
 
     /// Reads at this revision instead (0: the newest).
     pub fn at(self, revision: Revision) -> Self {
-        Scan { revision, ..self }
+        Scan { options: ScanOptions { revision, ..self.options }, ..self }
     }
 
     /// Reads the next page, or returns `None` after the last.
     pub async fn next(&mut self) -> Result<Option<Page>, Error> {
-        let Scan { etcd, limit, keys_only, revision, encryption, .. } = *self;
-        loop {
-            if let Some(pages) = &mut self.pages
-                && let Some(page) = pages.next().await?
-            {
-                unwrap_keys(encryption, &page).await;
-                return Ok(Some(page));
-            }
-            let Some(range) = self.ranges.next() else { return Ok(None) };
-            self.pages = Some(etcd.pages(ReadRange { range, limit, keys_only, revision }));
+        let pages = self.pages.get_or_insert_with(|| self.etcd.scan(std::mem::take(&mut self.ranges), self.options));
+        let page = pages.next().await?;
+        if let (Some(encryption), Some(page)) = (self.encryption, &page) {
+            encryption.unwrap_keys(&page.kvs).await;
         }
+        Ok(page)
     }
 
-    /// Visits the keys of many ranges in any order. The first pages of all are read together, so the limit should be
-    /// small. Keys without values may lack their leases.
-    pub async fn for_each_unordered(self, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
-        let Scan { etcd, ranges, limit, keys_only, revision, encryption, .. } = self;
-        let request = |range: KeyRange| ReadRange { range, limit, keys_only, revision };
-        let mut first_pages = etcd.read_many(ranges.clone().map(request).collect());
-        let mut remainders = Vec::new();
-        for range in ranges {
-            let Some(page) = first_pages.try_next().await? else { break };
-            remainders.extend(page.rest(range).map(|rest| etcd.pages(request(rest)).into_stream()));
-            unwrap_keys(encryption, &page).await;
-            page.kvs.into_iter().for_each(&mut visit);
-        }
-        let mut pages = stream::iter(remainders).flatten_unordered(RANGES_AT_ONCE).boxed();
-        while let Some(page) = pages.try_next().await? {
-            unwrap_keys(encryption, &page).await;
+    /// Visits the keys of many ranges. The first pages of all are read together, so the limit should be small. Keys
+    /// without values may lack their leases.
+    pub async fn for_each_unordered(mut self, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
+        self.options.is_batched = true;
+        while let Some(page) = self.next().await? {
             page.kvs.into_iter().for_each(&mut visit);
         }
         Ok(())
     }
 
-    /// Collects the results of `select`, and keeps only one page in memory.
+    /// Collects the results of `select`, and keeps only a few pages in memory.
     pub async fn filter_map<T, C: Default + Extend<T>>(
         mut self,
         mut select: impl FnMut(KeyValue) -> Option<T>,
@@ -110,12 +89,6 @@ impl<'a> Scan<'a> {
     /// Whether any key matches.
     pub async fn any(self, matches: impl Fn(&KeyValue) -> bool) -> Result<bool, Error> {
         Ok(self.find_map(move |kv| matches(kv).then_some(())).await?.is_some())
-    }
-}
-
-async fn unwrap_keys(encryption: Option<&Encryption>, page: &Page) {
-    if let Some(encryption) = encryption {
-        encryption.unwrap_keys(&page.kvs).await;
     }
 }
 

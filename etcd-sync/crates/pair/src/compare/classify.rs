@@ -25,11 +25,10 @@ use futures_util::stream::{BoxStream, TryStreamExt};
 
 use super::namespaces::Namespaces;
 use super::revision_pair::RevisionPair;
-use crate::cluster::workload_clusters;
 use crate::definitions::learn_copied_kinds;
 use crate::pair::Pair;
-use crate::record::ledgers::{confirmed_local_keys, damaged_keys, filtered_owners, finished_keys, too_large_keys};
-use crate::record::waiting::waiting;
+use crate::record::ledgers::{confirmed_local_keys, damaged_keys, finished_keys, too_large_keys};
+use crate::record::waiting::{waiting, waiting_without_values};
 
 /// Keys whose reads are prepared together.
 const KEYS_AT_ONCE: usize = 8_192;
@@ -42,6 +41,8 @@ const PACED_KEYS_MIN: usize = 64;
 pub struct KeyMetadata {
     /// The kinds that the primary's CRDs define.
     pub kinds: Kinds,
+    /// Whether `kinds` lacks some CRDs. They are large, and matter only for a differing object with a custom owner.
+    pub lacks_definitions: bool,
     pub local: HashSet<Bytes>,
     pub namespaces: Namespaces,
     own: OwnObjects,
@@ -58,18 +59,36 @@ pub struct KeyMetadata {
 }
 
 impl KeyMetadata {
-    /// Reads all fields except `kinds` from the standby.
-    pub async fn read(pair: &Pair, scope: &Scope, revisions: &RevisionPair) -> Result<KeyMetadata, Error> {
+    /// Reads all fields except `kinds` from the standby. Only a `deep` comparison needs the waiting values.
+    pub async fn read(pair: &Pair, scope: &Scope, revisions: &RevisionPair, deep: bool) -> Result<KeyMetadata, Error> {
         let Pair { standby, keys, .. } = pair;
-        let (local, namespaces, waiting) = tokio::try_join!(
-            confirmed_local_keys(standby, keys),
-            Namespaces::read(standby, scope),
-            waiting(standby, keys, revisions.standby.get())
-        )?;
+        let at = revisions.standby.get();
+        let read_waiting = async {
+            if deep { waiting(standby, keys, at).await } else { waiting_without_values(standby, keys, at).await }
+        };
+        let (local, namespaces, waiting) =
+            tokio::try_join!(confirmed_local_keys(standby, keys), Namespaces::read(standby, scope), read_waiting)?;
         let own = OwnObjects::new(scope, &local);
-        let mut metadata = KeyMetadata { local, namespaces, own, waiting, ..KeyMetadata::default() };
+        let mut metadata =
+            KeyMetadata { local, namespaces, own, waiting, lacks_definitions: !deep, ..KeyMetadata::default() };
         metadata.read_edited(pair).await?;
         Ok(metadata)
+    }
+
+    /// Learns the kinds of the CRDs among the primary's values.
+    pub fn learn_kinds(&mut self, scope: &Scope, encryption: &Encryption, values: &[KeyValue]) {
+        for kv in values.iter().filter(|kv| content::crd_name(scope, &kv.key).is_some()) {
+            match encryption.keyring.decrypt(&kv.key, &kv.value) {
+                Ok(plain) => self.kinds.learn(&plain),
+                Err(_) => self.lacks_definitions = true,
+            }
+        }
+    }
+
+    /// Takes the result of [`KeyClassifier::all_kinds`].
+    pub fn set_all_kinds(&mut self, kinds: Kinds) {
+        self.kinds = kinds;
+        self.lacks_definitions = false;
     }
 
     /// Whether the key is in the ledger, or was created while no synchronizer was writing.
@@ -138,8 +157,9 @@ impl<'a> KeyClassifier<'a> {
         Reads { primary: self.pair.primary.read_many(primary), standby: self.pair.standby.read_many(standby) }
     }
 
-    /// Classifies `key`, which must be the next of the keys that `reads` was prepared for.
-    pub async fn next(&self, reads: &mut Reads<'_>, key: &Bytes) -> Result<ComparedKey, Error> {
+    /// Classifies `key`, which must be the next of the keys that `reads` was prepared for. Returns `None` if that
+    /// needs [`KeyClassifier::all_kinds`].
+    pub async fn next(&self, reads: &mut Reads<'_>, key: &Bytes) -> Result<Option<ComparedKey>, Error> {
         let ValuesOfKey { primary, live, waiting, is_orphan } = self.take_values(reads, key).await?;
         let on_primary = primary.is_some();
         let is_live = live.is_some();
@@ -150,10 +170,11 @@ impl<'a> KeyClassifier<'a> {
         let standby = if self.scope.is_removable(key) { live.or(waiting) } else { waiting.or(live) };
         let verdict = match self.scope.in_scope(key).then(|| self.classify(key, primary, standby)) {
             None => orphan.unwrap_or(KeyComparison::Same),
-            Some(KeyComparison::OutOfScope) => orphan.unwrap_or(KeyComparison::OutOfScope),
-            Some(verdict) => verdict,
+            Some(Some(KeyComparison::OutOfScope)) => orphan.unwrap_or(KeyComparison::OutOfScope),
+            Some(Some(verdict)) => verdict,
+            Some(None) => return Ok(None),
         };
-        Ok(ComparedKey { on_primary, is_live, has_deferred_value: waits, verdict })
+        Ok(Some(ComparedKey { on_primary, is_live, has_deferred_value: waits, verdict }))
     }
 
     /// The requests to the primary and to the standby: for the key, its waiting entry, and its namespace if that was absent.
@@ -214,34 +235,39 @@ impl<'a> KeyClassifier<'a> {
         Ok(found)
     }
 
-    fn classify(&self, key: &Bytes, primary: Option<KeyValue>, standby: Option<KeyValue>) -> KeyComparison {
+    fn classify(&self, key: &Bytes, primary: Option<KeyValue>, standby: Option<KeyValue>) -> Option<KeyComparison> {
         let KeyClassifier { scope, encryption, deep, .. } = *self;
         let found =
             difference(primary.as_ref(), standby.as_ref(), deep, |kv| self.metadata.is_local(self.revisions, kv));
         let (Some(mut found), Some(kv)) = (found, primary.as_ref().or(standby.as_ref())) else {
-            return KeyComparison::Same;
+            return Some(KeyComparison::Same);
         };
         let keyring = &encryption.keyring;
+        let Decoded { header, undecryptable } = content::decode(keyring, kv);
+        // The group of a CRD has a dot.
+        let mut owners = header.iter().flat_map(|header| &header.owners);
+        if self.metadata.lacks_definitions && owners.any(|owner| owner.api_version.contains('.')) {
+            return None;
+        }
         if content::is_filtered(scope, &self.metadata.kinds, keyring, kv) {
-            return KeyComparison::OutOfScope;
+            return Some(KeyComparison::OutOfScope);
         }
         if primary.is_none() && self.metadata.own.contains(scope, keyring, key, &kv.value) {
-            return KeyComparison::OutOfScope;
+            return Some(KeyComparison::OutOfScope);
         }
         // A paused CRD is not a difference, because the report lists it separately.
         if primary.is_some() && standby.is_some() && self.revisions.paused_kinds.keeps_definition(scope, key) {
-            return KeyComparison::Same;
+            return Some(KeyComparison::Same);
         }
         if let (Difference::Mismatched(drift), Some(primary), Some(standby)) = (&mut found, &primary, &standby) {
             *drift = Drift::between(scope, keyring, key, &primary.value, &standby.value);
         }
-        let Decoded { header, undecryptable } = content::decode(keyring, kv);
         // The volume of the standby's own claim has the data that a failover needs.
         let claim = header.as_ref().filter(|_| primary.is_none()).and_then(|header| bound_claim(scope, key, header));
         if claim.is_some_and(|claim| self.metadata.local.contains(&claim) && self.metadata.waiting.contains(&claim))
             && found == Difference::Surplus(SurplusReason::Local)
         {
-            return KeyComparison::OutOfScope;
+            return Some(KeyComparison::OutOfScope);
         }
         let value = primary.as_ref().map(|kv| &kv.value);
         let refused = value.filter(|value| self.metadata.too_large.get(key).is_some_and(|one| one.refuses(value)));
@@ -259,14 +285,12 @@ impl<'a> KeyClassifier<'a> {
         let too_large = refused.map(|value| value.len() as u64);
         let applied = self.revisions.applied;
         let is_lag = primary.as_ref().zip(applied).is_some_and(|(kv, applied)| kv.mod_revision > applied.get());
-        KeyComparison::Differs(found, ValueDetails { object, undecryptable, too_large, is_lag })
+        Some(KeyComparison::Differs(found, ValueDetails { object, undecryptable, too_large, is_lag }))
     }
 
-    /// Reads the primary's CRDs, workload clusters and filtered owners, so that values are filtered as in the synchronizer.
-    pub async fn kinds(&self) -> Result<Kinds, Error> {
-        let mut kinds =
-            Kinds::with_platform(workload_clusters::read_pair(self.pair, self.scope, self.encryption).await?);
-        kinds.filtered_owners = filtered_owners(&self.pair.standby, &self.pair.keys).await?;
+    /// Returns the known kinds, with those of all the primary's CRDs.
+    pub async fn all_kinds(&self) -> Result<Kinds, Error> {
+        let mut kinds = self.metadata.kinds.clone();
         let others = Box::pin(learn_copied_kinds(self.pair, self.scope, self.encryption, &mut kinds)).await?;
         let mut definitions = self.pair.primary.get_many(others, 0);
         while let Some(found) = definitions.try_next().await? {

@@ -10,7 +10,7 @@ use etcd_sync_config::reads::pace::ReadThrottle;
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
+use etcd_sync_core::walk::{Chunk, WalkOptions};
 use etcd_sync_model::compare::check::{
     Basis, CheckReport, ComparedAt, Comparison, Difference, IncrementalComparison, KeyComparison, LISTED_KEYS_MAX,
     Suspect,
@@ -18,10 +18,12 @@ use etcd_sync_model::compare::check::{
 
 use super::classify::{KeyClassifier, KeyMetadata};
 use super::follow_error::{FollowError, inconclusive_if};
-use super::page_boundaries::PageBoundaries;
 use super::primary_changes::PrimaryChanges;
 use super::revision_pair::RevisionPair;
-use crate::pair::{Pair, walked_ranges};
+use crate::chunks::walked_ranges;
+use crate::cluster::workload_clusters;
+use crate::pair::Pair;
+use crate::record::ledgers::filtered_owners;
 use crate::record::snapshot::read_snapshot;
 
 pub use super::check_error::CheckError;
@@ -90,31 +92,13 @@ impl Pair {
     /// Compares the keys in scope at matching revisions (see [`Basis`]). Each difference is read again with its values,
     /// because the content may put an object out of scope, and because the comparison may have moved to later
     /// revisions.
-    pub async fn compare(&self, options: &CompareOptions<'_>) -> Result<CheckReport, CheckError> {
-        Ok(self.compare_with_baseline(options, &mut PageBoundaries::default(), &BTreeSet::new()).await?.0)
-    }
-
-    /// Like [`Pair::compare`], and also returns a baseline for incremental comparisons. That requires a streaming
-    /// synchronizer and a single revision pair.
     ///
-    /// `boundaries` comes from the previous comparison, and is updated. The values of the `mismatched` keys are always
-    /// compared.
-    pub async fn compare_with_baseline(
+    /// Also returns a baseline for incremental comparisons. That requires a streaming synchronizer and a single revision
+    /// pair. The values of the `mismatched` keys are always compared. `inspect` gets each chunk in key order, and gets it
+    /// again if the comparison restarts.
+    pub async fn compare(
         &self,
         options: &CompareOptions<'_>,
-        boundaries: &mut PageBoundaries,
-        mismatched: &BTreeSet<Bytes>,
-    ) -> Result<(CheckReport, Result<Baseline, FollowError>), CheckError> {
-        // Boxed, because an unoptimized build copies this large future on the stack of every caller.
-        Box::pin(self.compare_and_inspect(options, boundaries, mismatched, &|_| {})).await
-    }
-
-    /// Like [`Pair::compare_with_baseline`], and passes each chunk to `inspect` in key order. If the comparison restarts,
-    /// so do the chunks.
-    pub async fn compare_and_inspect(
-        &self,
-        options: &CompareOptions<'_>,
-        boundaries: &mut PageBoundaries,
         mismatched: &BTreeSet<Bytes>,
         inspect: &(dyn Fn(&Chunk) + Sync),
     ) -> Result<(CheckReport, Result<Baseline, FollowError>), CheckError> {
@@ -142,7 +126,7 @@ impl Pair {
                 has_overflowed: false,
             };
             let mut incremental = IncrementalComparison::default();
-            let Some(comparison) = Box::pin(run.compare(&mut incremental, boundaries)).await? else { continue };
+            let Some(comparison) = Box::pin(run.compare(&mut incremental)).await? else { continue };
             if run.is_stale().await? {
                 continue;
             }
@@ -162,7 +146,7 @@ impl Pair {
     async fn choose_revisions(&self, options: &CompareOptions<'_>) -> Result<(RevisionPair, KeyMetadata), CheckError> {
         loop {
             let revisions = self.comparable_revisions(options.scope, options.checkpoint_wait).await?;
-            match KeyMetadata::read(self, options.scope, &revisions).await {
+            match KeyMetadata::read(self, options.scope, &revisions, options.deep).await {
                 Err(Error::Compacted { .. }) => {}
                 metadata => return Ok((revisions, metadata?)),
             }
@@ -172,66 +156,62 @@ impl Pair {
 
 impl ComparisonRun<'_> {
     /// Scans both clusters and verifies the differences. Returns `None` if the comparison must restart.
-    async fn compare(
-        &mut self,
-        incremental: &mut IncrementalComparison,
-        boundaries: &mut PageBoundaries,
-    ) -> Result<Option<Comparison>, CheckError> {
-        let CompareOptions { scope, deep, pace, progress, .. } = *self.options;
+    async fn compare(&mut self, incremental: &mut IncrementalComparison) -> Result<Option<Comparison>, CheckError> {
+        let CompareOptions { scope, encryption, deep, pace, progress, .. } = *self.options;
+        let pair = self.pair;
         let mut comparison = Comparison::new(deep);
-        let keys_only = !deep;
-        let mut found = PageBoundaries::default();
-        let mut walk = Walk::new(
-            &boundaries.split(&walked_ranges(scope), keys_only),
-            WalkOptions {
-                keys_only,
-                lead_revision: self.revisions.primary.get(),
-                follow_revision: self.revisions.standby.get(),
-                prefetch: true,
-                ..WalkOptions::new(Comparison::LEAD)
-            },
-        );
+        let options = WalkOptions { keys_only: !deep, ..WalkOptions::new(Comparison::LEAD) };
+        let mut chunks = pair.walk(walked_ranges(scope), options).skip_bulk(scope).with_pace(pace);
         let mut suspects: Vec<SeenSuspect> = Vec::new();
         loop {
+            chunks.rebase(self.revisions.primary.get(), self.revisions.standby.get());
             comparison.applied_until(self.revisions.applied);
-            let each = |chunk: Chunk, (done, total)| {
-                (self.inspect)(&chunk);
-                found.add(&chunk.lead);
-                incremental.chunk(scope, &chunk, &self.metadata.waiting);
-                let orphans = self.metadata.namespaces.orphans(scope, &chunk.follow);
-                for suspect in comparison
-                    .chunk(chunk, scope, |kv| self.metadata.is_local(&self.revisions, kv), &self.metadata.waiting)
-                    .into_iter()
-                    .chain(orphans)
-                {
-                    if suspects.len() < SUSPECTS_MAX {
-                        suspects.push((suspect, self.revision_pairs))
-                    } else {
-                        comparison.add_unverified(&suspect, scope);
-                        self.has_overflowed = true;
+            let walk = async {
+                while let Some(chunk) = chunks.next().await? {
+                    (self.inspect)(&chunk);
+                    if deep {
+                        self.metadata.learn_kinds(scope, encryption, &chunk.lead);
                     }
+                    incremental.chunk(scope, &chunk, &self.metadata.waiting);
+                    self.add_chunk(&mut comparison, &mut suspects, chunk);
+                    let (done, total) = chunks.progress();
+                    progress(done, total);
                 }
-                progress(done, boundaries.keys().max(total));
+                Ok::<_, Error>(())
             };
-            let is_done = tokio::select! {
-                walked = self.pair.walk(scope, &mut walk, pace, each) => walked?,
+            tokio::select! {
+                walked = walk => match walked {
+                    Ok(()) => break,
+                    Err(Error::Compacted { .. }) => {}
+                    Err(error) => return Err(error.into()),
+                },
                 // Interrupt the scan when a copy begins, so that the two do not compete for bandwidth.
-                () = self.pair.wait_for_copy() => false,
-            };
-            if is_done {
-                break;
+                () = pair.wait_for_copy() => {}
             }
             if !self.advance_revisions().await? {
                 return Ok(None);
             }
-            walk.rebase(self.revisions.primary.get(), self.revisions.standby.get());
         }
-        *boundaries = found;
         suspects.sort_by(|a, b| a.0.key.cmp(&b.0.key));
         if !deep {
             add_suspects(&mut suspects, self.mismatched.clone());
         }
         self.verify_suspects(&comparison, incremental, suspects).await
+    }
+
+    fn add_chunk(&mut self, comparison: &mut Comparison, suspects: &mut Vec<SeenSuspect>, chunk: Chunk) {
+        let scope = self.options.scope;
+        let orphans = self.metadata.namespaces.orphans(scope, &chunk.follow);
+        let differences =
+            comparison.chunk(chunk, scope, |kv| self.metadata.is_local(&self.revisions, kv), &self.metadata.waiting);
+        for suspect in differences.into_iter().chain(orphans) {
+            if suspects.len() < SUSPECTS_MAX {
+                suspects.push((suspect, self.revision_pairs))
+            } else {
+                comparison.add_unverified(&suspect, scope);
+                self.has_overflowed = true;
+            }
+        }
     }
 
     fn classifier(&self) -> KeyClassifier<'_> {
@@ -243,7 +223,7 @@ impl ComparisonRun<'_> {
     /// Moves to a later revision pair. Returns `false` if the comparison must restart, because keys that were already
     /// found equal may have changed without being noticed.
     async fn advance_revisions(&mut self) -> Result<bool, CheckError> {
-        let (next, metadata) = self.pair.choose_revisions(self.options).await?;
+        let (next, mut metadata) = self.pair.choose_revisions(self.options).await?;
         let is_checkpoint_unchanged = next.checkpoint == self.revisions.checkpoint;
         let can_continue = next.basis == self.revisions.basis
             && next.paused_kinds == self.revisions.paused_kinds
@@ -252,6 +232,8 @@ impl ComparisonRun<'_> {
                 Basis::Checkpoint | Basis::Promotion => is_checkpoint_unchanged || !self.has_overflowed,
             };
         self.revisions = next;
+        metadata.kinds = std::mem::take(&mut self.metadata.kinds);
+        metadata.lacks_definitions = self.metadata.lacks_definitions;
         self.metadata = metadata;
         self.revision_pairs += 1;
         Ok(can_continue)
@@ -265,14 +247,20 @@ impl ComparisonRun<'_> {
         incremental: &mut IncrementalComparison,
         mut suspects: Vec<SeenSuspect>,
     ) -> Result<Option<Comparison>, CheckError> {
-        let kinds = self.classifier().kinds().await?;
+        // Values are filtered as in the synchronizer.
+        let CompareOptions { scope, encryption, .. } = *self.options;
+        self.metadata.kinds.platform = workload_clusters::read_pair(self.pair, scope, encryption).await?;
+        self.metadata.kinds.filtered_owners = filtered_owners(&self.pair.standby, &self.pair.keys).await?;
         loop {
-            self.metadata.kinds = kinds.clone();
             let mut comparison = walked.clone();
             match self.examine_at_revisions(&mut comparison, incremental, &suspects).await {
-                Ok(()) if self.revision_pairs == 1 => return Ok(Some(comparison)),
+                Ok(false) => {
+                    let kinds = self.classifier().all_kinds().await?;
+                    self.metadata.set_all_kinds(kinds);
+                }
+                Ok(true) if self.revision_pairs == 1 => return Ok(Some(comparison)),
                 // Read the watch last, because it can take a second, during which the revisions may be compacted.
-                Ok(()) => match self.keys_changed_during_walk().await.map(|keys| add_suspects(&mut suspects, keys)) {
+                Ok(true) => match self.keys_changed_during_walk().await.map(|keys| add_suspects(&mut suspects, keys)) {
                     None => return Ok(None),
                     Some(0) => return Ok(Some(comparison)),
                     Some(_) => {}
@@ -287,12 +275,13 @@ impl ComparisonRun<'_> {
         }
     }
 
+    /// Returns `false` if it stops because it needs the primary's CRDs.
     async fn examine_at_revisions(
         &self,
         comparison: &mut Comparison,
         incremental: &mut IncrementalComparison,
         suspects: &[SeenSuspect],
-    ) -> Result<(), Error> {
+    ) -> Result<bool, Error> {
         let scope = self.options.scope;
         for batch in suspects.chunks(self.classifier().keys_at_once()) {
             let keys: Vec<&Bytes> = batch.iter().map(|(suspect, _)| &suspect.key).collect();
@@ -309,7 +298,7 @@ impl ComparisonRun<'_> {
                 let may_differ =
                     matches!(suspect.difference, Difference::Mismatched(_)) || self.mismatched.contains(&suspect.key);
                 let classifier = KeyClassifier { deep: self.options.deep || may_differ, ..self.classifier() };
-                let classified = classifier.next(&mut reads, &suspect.key).await?;
+                let Some(classified) = classifier.next(&mut reads, &suspect.key).await? else { return Ok(false) };
                 if incremental.tracked_keys().len() < TRACKED_KEYS_MAX {
                     incremental.set(suspect.key.clone(), Some(classified.clone()));
                 }
@@ -322,7 +311,7 @@ impl ComparisonRun<'_> {
                 }
             }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// The keys that were equal at an earlier revision pair but may differ now. Returns `None` if they are unknown.

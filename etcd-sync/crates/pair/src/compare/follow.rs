@@ -397,18 +397,24 @@ impl Follower {
 
     async fn recheck_keys(&mut self, encryption: &Encryption) -> Result<(), FollowError> {
         inconclusive_if(self.to_recheck.len() > RECHECK_KEYS_MAX, "too many keys differ")?;
-        let keys = std::mem::take(&mut self.to_recheck);
         let Baseline { incremental, revisions, metadata, .. } = &mut self.base;
         let pair = &self.pair;
         let scope = &self.scope;
-        let classifier = &KeyClassifier { pair, scope, encryption, deep: true, pace: None, revisions, metadata };
-        let mut reads = classifier.read(&keys);
-        let mut classified = Vec::new();
-        for key in keys {
-            let result = classifier.next(&mut reads, &key).await?;
-            classified.push((key, result));
+        while !self.to_recheck.is_empty() {
+            let classifier = &KeyClassifier { pair, scope, encryption, deep: true, pace: None, revisions, metadata };
+            let mut reads = classifier.read(&self.to_recheck);
+            while let Some(key) = self.to_recheck.first().cloned()
+                && let Some(classified) = classifier.next(&mut reads, &key).await?
+            {
+                self.to_recheck.remove(&key);
+                incremental.set(key, Some(classified));
+            }
+            drop(reads);
+            if !self.to_recheck.is_empty() {
+                let kinds = classifier.all_kinds().await?;
+                metadata.set_all_kinds(kinds);
+            }
         }
-        classified.into_iter().for_each(|(key, classified)| incremental.set(key, Some(classified)));
         Ok(())
     }
 }

@@ -7,7 +7,6 @@ pub mod follow;
 pub mod follow_error;
 pub mod losses;
 pub mod namespaces;
-pub mod page_boundaries;
 pub mod primary_changes;
 pub mod revision_pair;
 pub mod timed;

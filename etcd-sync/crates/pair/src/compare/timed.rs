@@ -1,5 +1,6 @@
 //! The exact comparison of both clusters, within a time limit.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use common_kms::Encryption;
@@ -37,6 +38,11 @@ pub async fn compare(
         pace: None,
         progress: &|_, _| {},
     };
-    let compared = tokio::time::timeout(timeout, pair.compare(&options)).await;
-    compared.map_err(|_| TimedError::Timeout(timeout))?.map_err(|error| TimedError::Failed(error_context, error))
+    let mismatched = BTreeSet::new();
+    // Boxed, because an unoptimized build copies this large future on the stack of every caller.
+    match tokio::time::timeout(timeout, Box::pin(pair.compare(&options, &mismatched, &|_| {}))).await {
+        Ok(Ok((report, _))) => Ok(report),
+        Ok(Err(error)) => Err(TimedError::Failed(error_context, error)),
+        Err(_) => Err(TimedError::Timeout(timeout)),
+    }
 }

@@ -15,7 +15,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_core::scope::rules::Rule;
-use etcd_sync_core::walk::{Chunk, Walk, WalkOptions};
+use etcd_sync_core::walk::{Chunk, WalkOptions};
 use etcd_sync_model::compare::plan::CopyPlan;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use futures_util::future::try_join_all;
@@ -25,10 +25,11 @@ use tokio::sync::Mutex;
 use super::names;
 use super::own_claims::OwnClaims;
 use super::skew::SkewReader;
+use crate::chunks::walked_ranges;
 use crate::cluster::read::Scan;
 use crate::cluster::workload_clusters;
 use crate::definitions::learn_copied_kinds;
-use crate::pair::{Pair, walked_ranges};
+use crate::pair::Pair;
 use crate::record::ledgers::{filtered_owners, local_keys};
 
 /// Values in the first page of each range of the standby.
@@ -84,35 +85,44 @@ impl<'a> Planning<'a> {
         while let Some(batch) = batches.next().await {
             let found: Vec<Option<KeyValue>> = batch.into_iter().collect::<Result<_, _>>()?;
             let definitions = Vec::from_iter(found.into_iter().flatten());
-            self.load_definitions(pair, &definitions).await?;
+            self.load_definitions(pair, &definitions, &definitions).await?;
         }
         Ok(())
     }
 
-    /// Plans the whole scope, with the CRDs first, like a copy. The standby is read after each page of the primary, at the
-    /// newest revision. The caller must first unwrap any KMS data keys.
+    /// Plans the whole scope, with the CRDs first, like a copy. Both clusters are read at their newest revisions.
+    /// The caller must first unwrap any KMS data keys.
     pub async fn add_scope(&mut self, pair: &Pair) -> Result<(), Error> {
         let scope = Arc::clone(&self.scope);
-        let options = WalkOptions { prefetch: true, ..WalkOptions::new(Side::Primary) };
+        let options = WalkOptions::new(Side::Primary);
         let definitions = scope.ranges_below(CRDS);
-        let mut walk = Walk::new(&definitions, options);
-        let mut chunks = pair.chunks(&mut walk);
+        let others = Vec::from_iter(walked_ranges(&scope).iter().flat_map(|range| range.without(&definitions)));
+        let mut chunks = pair.walk(definitions, options);
         while let Some(chunk) = chunks.next().await? {
-            self.load_definitions(pair, &chunk.lead).await?;
+            let differs = |kv: &&KeyValue| chunk.follow.iter().any(|own| own.key == kv.key && own.value != kv.value);
+            let differing = Vec::from_iter(chunk.lead.iter().filter(differs).cloned());
+            self.load_definitions(pair, &chunk.lead, &differing).await?;
             self.add_chunk(chunk);
         }
-        let others = Vec::from_iter(walked_ranges(&scope).iter().flat_map(|range| range.without(&definitions)));
-        pair.walk(&scope, &mut Walk::new(&others, options), None, |chunk, _| self.add_chunk(chunk)).await?;
+        let mut chunks = pair.walk(others, options).skip_bulk(&scope);
+        while let Some(chunk) = chunks.next().await? {
+            self.add_chunk(chunk);
+        }
         self.count_bulk(&pair.primary).await
     }
 
-    /// Learns the kinds of the primary's CRDs, and finds those that a sync would pause.
-    async fn load_definitions(&mut self, pair: &Pair, definitions: &[KeyValue]) -> Result<(), Error> {
+    /// Learns the kinds of the primary's CRDs, and finds those of the `candidates` among them that a sync would pause.
+    async fn load_definitions(
+        &mut self,
+        pair: &Pair,
+        definitions: &[KeyValue],
+        candidates: &[KeyValue],
+    ) -> Result<(), Error> {
         let encryption = self.encryption;
         encryption.unwrap_keys(definitions).await;
         self.plan.load_crds(definitions, &self.scope, |kv| decrypt(encryption, kv));
         let skew = SkewReader { pair: pair.clone(), scope: Arc::clone(&self.scope), encryption: encryption.clone() };
-        self.plan.paused.0.extend(skew.find_crds_to_pause(definitions).await?.0);
+        self.plan.paused.0.extend(skew.find_crds_to_pause(candidates).await?.0);
         Ok(())
     }
 

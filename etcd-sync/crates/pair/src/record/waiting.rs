@@ -16,8 +16,16 @@ const CRDS_PAGE: i64 = 20;
 
 /// Reads the waiting objects at a revision (0: the newest), up to one page more than [`WAITING_KEYS_MAX`].
 pub async fn waiting(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<Waiting, Error> {
+    index(Scan::values(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE).at(revision), keys).await
+}
+
+/// Like [`waiting`], as if all values were empty.
+pub async fn waiting_without_values(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<Waiting, Error> {
+    index(Scan::keys(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE).at(revision), keys).await
+}
+
+async fn index(mut pages: Scan<'_>, keys: &StateKeys) -> Result<Waiting, Error> {
     let mut waiting = Waiting::default();
-    let mut pages = Scan::values(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE).at(revision);
     while waiting.len() <= WAITING_KEYS_MAX
         && let Some(page) = pages.next().await?
     {
