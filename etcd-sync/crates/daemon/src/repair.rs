@@ -173,6 +173,11 @@ impl Repair {
             };
             match message {
                 WatchMessage::Events { events, complete, .. } => {
+                    // After a promotion, examining each activated object would slow the activation down.
+                    let has_new_role = events.iter().any(|event| *event.key() == self.pair.keys.role);
+                    if has_new_role && self.recorded_primary_id().await?.is_none() {
+                        return Ok(());
+                    }
                     events.iter().for_each(|event| state.tracker.on_event(event));
                     if let Some(last) = events.last().filter(|_| complete) {
                         state.tracker.finish_revision();
