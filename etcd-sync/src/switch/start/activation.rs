@@ -1,17 +1,17 @@
 //! Activates the waiting objects of a promoted cluster. An interrupted activation can safely
 //! be repeated.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 use common_etcd::{Error, WriteError};
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::TxnReply;
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::state::ROLE_PRIMARY;
 use etcd_sync_core::link::waiting::CLAIMS;
-use etcd_sync_core::scope::content::{CRDS, Kinds};
+use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_model::recovery::activation::decider::{Candidate, Decider, Live};
 use etcd_sync_model::recovery::activation::rounds::{Round, lanes, rounds};
 use etcd_sync_model::recovery::activation::{AbsentOwners, ActivationDecision, Decided, activation_txn, save_replaced};
@@ -22,6 +22,8 @@ use etcd_sync_pair::cluster::space::{SpaceBudget, growth_by};
 use etcd_sync_pair::guards::GuardError;
 use etcd_sync_pair::guards::holds::commit_each;
 use etcd_sync_pair::record::ledgers::{filtered_owners, values};
+use etcd_sync_pair::spool::Spool;
+use etcd_sync_undo_log::Blob;
 use tokio::time::sleep;
 
 use super::PromotedPair;
@@ -31,7 +33,7 @@ use super::backends::Backend;
 /// Values in the first page. It is small, because one value can be 1.5 MiB.
 const VALUES_PAGE: i64 = 32;
 const KEYS_PAGE: i64 = 5_000;
-/// The size of the values in one round. The next round is read while one is written.
+/// The size of the values in one round.
 const ROUND_BYTES_MAX: usize = 8 << 20;
 /// The same in a cluster that is short of space, so that as many objects as possible become live.
 const SMALL_ROUND_BYTES_MAX: usize = 2 << 20;
@@ -40,6 +42,9 @@ const TRIES: usize = 5;
 
 const NOT_ACTIVATED: &str = "cannot activate the waiting objects (none are lost; run the command again)";
 const NOT_PRIMARY: &str = "this cluster is not the primary; waiting objects can be activated only after the promotion";
+
+/// The `mod_revision` and the value of each waiting entry, by its live key.
+type Entries = HashMap<Bytes, (Revision, Blob)>;
 
 /// The state of one activation.
 struct Activation<'a> {
@@ -54,43 +59,54 @@ impl PromotedPair<'_> {
     /// Activates the waiting objects in [`rounds`]. Fails unless the cluster is a primary. The webhook configurations that
     /// could keep the `unserved` backends from starting stay waiting.
     pub(super) async fn activate_except(&self, unserved: &[Backend], done: &mut Activated) -> Result<()> {
-        let ((items, growth), decider) = tokio::try_join!(Box::pin(self.index(unserved)), Box::pin(self.decider()))?;
+        let ((items, entries, growth), decider) =
+            tokio::try_join!(Box::pin(self.index(unserved)), Box::pin(self.decider()))?;
         let space = SpaceBudget::for_promotion(self.etcd);
         let has_room = space.estimate_unless_negligible(2 * growth).await.is_none_or(|estimate| estimate.fits());
         let rounds = rounds(&self.scope, &items, if has_room { ROUND_BYTES_MAX } else { SMALL_ROUND_BYTES_MAX });
         drop(items);
         let mut activation = Activation { pair: self, decider, space: (!has_room).then_some(space), done };
-        let read_round = |index: usize| self.read_waiting(rounds.get(index).map_or(&[][..], |round| &round.keys[..]));
-        let mut waiting = read_round(0).await?;
-        for (index, Round { needs_delay, .. }) in rounds.iter().enumerate() {
-            if *needs_delay {
+        let load = |key: Bytes| {
+            let &(mod_revision, ref value) = &entries[&key];
+            Ok(KeyValue {
+                key,
+                value: value.load().context(NOT_ACTIVATED)?,
+                mod_revision,
+                create_revision: 0,
+                lease: 0,
+            })
+        };
+        for Round { keys, needs_delay } in rounds {
+            if needs_delay {
                 sleep(GENERATION_DELAY).await;
             }
-            (_, waiting) = tokio::try_join!(Box::pin(activation.move_all(waiting)), read_round(index + 1))?;
+            let waiting = keys.into_iter().map(load).collect::<Result<Vec<_>>>()?;
+            self.encryption.unwrap_keys(&waiting).await;
+            Box::pin(activation.move_all(waiting)).await?;
         }
         Ok(())
     }
 
-    /// Lists the objects to activate without keeping their values. Also returns the most that they add to the database.
-    async fn index(&self, unserved: &[Backend]) -> Result<(Vec<Item>, u64)> {
+    /// Reads the objects to activate, and spools their values. Also returns the most that they add to the database.
+    async fn index(&self, unserved: &[Backend]) -> Result<(Vec<Item>, Entries, u64)> {
         let is_held =
             |kv: &KeyValue| unserved.iter().any(|one| one.configuration == kv.key && one.webhook.may_refuse_backends());
-        // CRDs are much larger than their neighbours, so their pages start small again.
-        let edges = self.scope.ranges_below(CRDS).into_iter().flat_map(|range| [range.start, range.end]);
-        let cuts = BTreeSet::from_iter(edges.map(|key| self.keys.waiting_entry(&key)));
-        let mut pages = Scan::values(self.etcd, KeyRange::prefix(&self.keys.waiting_prefix).cut(&cuts), VALUES_PAGE);
+        let mut pages = Scan::values(self.etcd, [KeyRange::prefix(&self.keys.waiting_prefix)], VALUES_PAGE);
         let mut items = Vec::new();
+        let mut entries = Entries::new();
+        let mut spool = Spool::default();
         let mut growth = 0;
         while let Some(page) = pages.next().await.context("cannot read the waiting objects")? {
             for kv in self.with_live_keys(page.kvs).await.iter().filter(|kv| !is_held(kv)) {
                 let mut item = Item::new(&self.scope, &self.encryption.keyring, kv);
                 // Copy the key, because a slice would keep the whole page in memory.
                 item.key = Bytes::copy_from_slice(&kv.key);
+                entries.insert(item.key.clone(), (kv.mod_revision, spool.keep(&kv.value)));
                 items.push(item);
                 growth += growth_by([kv]);
             }
         }
-        Ok((items, growth))
+        Ok((items, entries, growth))
     }
 
     /// Reads the synchronizer's knowledge from the time when this cluster was the standby, and the objects that were
@@ -151,10 +167,15 @@ impl Activation<'_> {
     /// Decides, checks the space, and saves the live objects that will be replaced. Returns the objects that stop waiting.
     async fn prepare(&mut self, waiting: Vec<KeyValue>) -> Result<Vec<Decided>> {
         let PromotedPair { etcd, encryption, keys, .. } = self.pair;
-        let candidates = Vec::from_iter(waiting.into_iter().map(|kv| self.decider.candidate(kv)));
+        let mut candidates = Vec::from_iter(waiting.into_iter().map(|kv| self.decider.candidate(kv)));
         let needed = candidates.iter().flat_map(Candidate::keys).cloned().collect();
         let live = get_objects(etcd, encryption, needed).await.context("cannot read the live objects")?;
         let live: Live = live.into_iter().map(|kv| (kv.key.clone(), kv)).collect();
+        // Another activation may have moved an object since its entry was read.
+        let taken =
+            Vec::from_iter(candidates.iter().map(|one| &one.kv.key).filter(|key| live.contains_key(*key)).cloned());
+        let left: HashSet<Bytes> = self.pair.read_waiting(&taken).await?.into_iter().map(|kv| kv.key).collect();
+        candidates.retain(|one| !live.contains_key(&one.kv.key) || left.contains(&one.kv.key));
         let decided = self.decider.decide_all(candidates, &live);
         let (kept, moved): (Vec<_>, Vec<_>) =
             decided.into_iter().partition(|one| matches!(one.decision, ActivationDecision::KeepWaiting(_)));

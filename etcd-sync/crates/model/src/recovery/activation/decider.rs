@@ -37,7 +37,7 @@ pub struct Decider<'a> {
 
 /// A waiting object, with the keys of the other objects on which its decision depends.
 pub struct Candidate {
-    kv: KeyValue,
+    pub kv: KeyValue,
     header: Option<Header>,
     required_claim: Result<Option<(Bytes, NeededClaim)>, Blocker>,
     /// The volume that this claim names.
