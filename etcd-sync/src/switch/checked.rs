@@ -36,18 +36,21 @@ pub async fn prepare_switch(context: &Context<'_>, command: Command, plan: Vec<P
 }
 
 impl Context<'_> {
-    /// The space that the promotion needs, if the plan shows it. The preflight has reported a failed read.
-    pub async fn promotion_space(&self, run: &Run) -> Option<SpaceEstimate> {
-        if self.shows_plan(run) { space::estimate_promotion(&self.pair, 0).await.ok().flatten() } else { None }
-    }
-
     /// Ends the decision on a switch that has passed its checks: adds its plan to `text`, and asks for its confirmation.
     pub fn present(&self, report: &mut SwitchReport, space: Option<&SpaceEstimate>, text: &mut Vec<String>) -> Next {
-        report.stage = if self.procedure.confirm.dry_run { Stage::DryRun } else { Stage::NotStarted };
-        text.push(self.plan_text(&report.run));
-        // A rewind shows its estimate with its changes.
-        text.push(space::text(space.filter(|_| report.run.rewind_target().is_none())));
-        Next::Confirm(self.question(&report.run))
+        let confirm = self.procedure.confirm;
+        report.stage = if confirm.dry_run { Stage::DryRun } else { Stage::NotStarted };
+        let run = &report.run;
+        // Without a prompt, the steps of a failover follow at once, and would repeat the plan.
+        if confirm.dry_run || !confirm.yes || run.command != Command::Failover {
+            let warning = leased_keys_warning(run).filter(|_| run.command == Command::Failover);
+            text.push(
+                run_report::plan_text(run) + &warning.map(|warning| labelled("NOTE: ", &warning)).unwrap_or_default(),
+            );
+            // A rewind shows its estimate with its changes.
+            text.push(space::text(space.filter(|_| run.rewind_target().is_none())));
+        }
+        Next::Confirm(self.question(run))
     }
 
     fn question(&self, run: &Run) -> Question {
@@ -69,20 +72,6 @@ impl Context<'_> {
             _ => {}
         }
         Ok(())
-    }
-
-    fn plan_text(&self, run: &Run) -> String {
-        if !self.shows_plan(run) {
-            return String::new();
-        }
-        let warning = leased_keys_warning(run).filter(|_| run.command == Command::Failover);
-        run_report::plan_text(run) + &warning.map(|warning| labelled("NOTE: ", &warning)).unwrap_or_default()
-    }
-
-    /// Without a prompt, the steps of a failover follow at once, and would repeat the plan.
-    fn shows_plan(&self, run: &Run) -> bool {
-        let confirm = self.procedure.confirm;
-        confirm.dry_run || !confirm.yes || run.command != Command::Failover
     }
 }
 

@@ -23,7 +23,7 @@ pub mod space;
 pub mod start;
 pub mod steps;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -33,6 +33,7 @@ use common_runtime::clock::now_ms;
 use common_text::UnixMs;
 use etcd_sync_config::Config;
 use etcd_sync_core::distribution::Distribution;
+use etcd_sync_core::link::pods::PodCensus;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_dns::Dns;
 use etcd_sync_model::journal::{AcceptedRisks, Command, SkipReason};
@@ -74,6 +75,8 @@ pub struct Context<'a> {
     pub primary_silent_at: Cell<Option<Instant>>,
     /// The recorded contacts with the primary at the end of these checks.
     pub known_contacts: RefCell<Contacts>,
+    /// The primary's Pods, if a switchover has read them all.
+    pub pod_census: OnceCell<PodCensus>,
     /// Alauda Container Platform is installed on the standby, or a flag for it is set.
     pub has_platform: bool,
     /// The standby's distribution.
@@ -135,6 +138,7 @@ impl<'a> Context<'a> {
             standby,
             primary_silent_at: Cell::default(),
             known_contacts: RefCell::default(),
+            pod_census: OnceCell::new(),
             has_platform,
             distribution: distribution.unwrap_or_default(),
             platform_error,

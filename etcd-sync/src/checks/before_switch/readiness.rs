@@ -11,6 +11,7 @@ use etcd_sync_model::findings::filtered::FilteredFact;
 use etcd_sync_model::findings::{Finding, worst};
 use etcd_sync_model::journal::{Run, VolumePods};
 use etcd_sync_model::read_error::ReadError;
+use etcd_sync_pair::cluster::space::SpaceEstimate;
 use etcd_sync_pair::compare::exact::Baseline;
 use etcd_sync_pair::compare::follow::FollowError;
 use serde_json::{Value, json};
@@ -49,6 +50,8 @@ pub struct SwitchFacts {
     pub filtered: Result<FilteredFact, ReadError>,
     /// The scope has plain prefixes, and the standby holds no Kubernetes data.
     pub is_plain: bool,
+    /// The space that the promotion needs, unless it is negligible or not known.
+    pub space: Option<SpaceEstimate>,
     has_watchers: bool,
 }
 
@@ -82,6 +85,7 @@ impl Readiness {
             lag: seen.lag,
             filtered: seen.filtered.into_result(),
             is_plain: seen.is_plain,
+            space: seen.promotion_space.into_result().ok().flatten(),
             has_watchers: seen.kubernetes.standby || seen.is_plain,
         };
         let volume_pods = seen.volumes.pods.primary.into_result().unwrap_or_else(|_| VolumePods::unknown());

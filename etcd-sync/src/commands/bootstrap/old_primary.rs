@@ -38,7 +38,7 @@ pub(super) async fn guard_if_superseded(config: &Config, namespace: &str) -> Res
     ensure!(matches!(committed.context("this cluster cannot be marked as demoted")?, Committed::Applied(_)), changed);
 
     let demoted = DemotedPrimary { config, pair: &pair, encryption: &config.encryption()? };
-    let guarded = demoted.guard(&read_snapshot(own, keys).await?, &run, std::future::ready(())).await;
+    let guarded = demoted.guard(&read_snapshot(own, keys).await?, &run, None, std::future::ready(())).await;
     guarded.context("the guards of this cluster cannot be set. Install again")?;
     if let Err(error) = demoted.record_successor().await {
         warn!(error = format!("{error:#}"), "the members of the new primary cannot be recorded");

@@ -60,9 +60,6 @@ impl<'a> Operation for Failover<'a> {
             let effect = refusal_effect(&prepared.run);
             facts = Box::pin(self.read_facts(&mut prepared.run, &mut scanner, None)).await.on_refusal(effect)?;
         }
-        if facts.standby.is_some() {
-            facts.space = context.promotion_space(&prepared.run).await;
-        }
         let kind = SwitchKind::Failover { scanner: Box::new(scanner) };
         Ok((CheckedSwitch { prepared, steps: SwitchSteps::new(context, facts.findings(), kind) }, facts))
     }

@@ -98,6 +98,7 @@ impl Failover<'_> {
         };
         run.leased_keys = self.last_leased_keys().await?;
         preflight.record_in(run);
+        let space = preflight.facts.space;
         let pair = &self.context.pair;
         let settled = rewound.map(|rewound| rewound.settled_keys);
         let (risks, mut standby) =
@@ -110,7 +111,7 @@ impl Failover<'_> {
             (missing.doomed, missing.unreadable) = facts::find_orphans(self.context, &standby.repair.lost).await?;
         }
         let risks = Risks { alive: known.alive, ..risks };
-        Ok(FailoverFacts { risks: Some(risks), standby: Some(standby), workloads, ..FailoverFacts::default() })
+        Ok(FailoverFacts { risks: Some(risks), standby: Some(standby), workloads, space, rewind: None })
     }
 
     /// Watches the primary until it is known to be down, and probes the workload clusters meanwhile.

@@ -26,7 +26,6 @@ use crate::switch::account::{add_preflight, link_state};
 use crate::switch::flags::SwitchoverFlags;
 use crate::switch::incremental::IncrementalComparison;
 use crate::switch::preflight::run_switchover_preflight;
-use crate::switch::role::ending_pods;
 use crate::switch::steps::{self, SharedVolumes, SwitchKind, SwitchSteps};
 use crate::switch::{CheckedSwitch, Context, SwitchReport, facts, prepare_switch, refusal_effect};
 
@@ -129,6 +128,7 @@ impl Switchover<'_> {
             preflight: preflight.json(),
             accepts_values: compared.is_some_and(|compared| flags.accept_mismatched == Some(compared.mismatched)),
             stopped_links: preflight.facts.filtered.iter().flat_map(FilteredFact::stopped_links).collect(),
+            space: preflight.facts.space,
             ..SwitchoverFacts::default()
         };
         if facts.check(&procedure.accept, &mut Vec::new()).is_err() {
@@ -143,15 +143,19 @@ impl Switchover<'_> {
             *incremental = IncrementalComparison::start(context, preflight.base, primary_bytes);
         }
         facts.members_behind_kube_vip = virtual_ip::members_behind_kube_vip(context).await?;
-        facts.lasting_writers = Box::pin(steps::lasting_writers(context, &flags.writers, volumes)).await?;
         if flags.writers.mark_primary_demoted {
+            volumes.follow(context, true).await?;
             let all = Box::pin(DemotedPair::all(pair, scope, encryption)).await;
-            for DemotedPair { pair, scope, rules } in all.context("the pairs of the two clusters cannot be read")? {
-                let pods = ending_pods(&scope, &pair.reversed(), encryption, &rules).await?;
+            for one in all.context("the pairs of the two clusters cannot be read")? {
+                let guards = one.guards(encryption).with_census(context.pod_census.get());
+                let read = async {
+                    guards.pods(&guards.scope_beside(&pair.standby, &one.scope, &one.rules).await?).unwanted().await
+                };
+                let pods = Box::pin(read).await.context("the pods that would end cannot be read")?;
                 facts.ending_pods += &pods::ending_text(&config.labels().primary, &pods);
             }
         }
-        facts.space = context.promotion_space(run).await;
+        facts.lasting_writers = Box::pin(steps::lasting_writers(context, &flags.writers, volumes)).await?;
         Ok(facts)
     }
 }

@@ -1,5 +1,6 @@
 //! Keeps the list of the primary's pods with volumes up to date, so that a switch reads no Pods while the writers are stopped.
 
+use std::cell::OnceCell;
 use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,6 +8,7 @@ use std::time::Duration;
 use common_etcd::{Error, Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{Event, Revision};
+use etcd_sync_core::link::pods::PodCensus;
 use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::PODS;
@@ -46,15 +48,27 @@ struct Task {
 }
 
 impl PodFollower {
-    /// Reads the volumes and their pods, and follows their changes if the primary allows a watch.
-    pub async fn start(pair: &Pair, scope: &Arc<Scope>, encryption: &Encryption) -> Result<PodFollower, Error> {
+    /// Reads the volumes and their pods, and follows their changes if the primary allows a watch. The same reading
+    /// fills `census`.
+    pub async fn start(
+        pair: &Pair,
+        scope: &Arc<Scope>,
+        encryption: &Encryption,
+        census: Option<&OnceCell<PodCensus>>,
+    ) -> Result<PodFollower, Error> {
         let primary = pair.primary.clone();
         let revision = primary.identity().await?.revision;
         let ranges = [VOLUMES, PODS].map(|directory| scope.ranges_below(directory)).concat();
         let watch = primary.watch_ranges(&ranges, revision + 1).await;
         let reader = VolumeReader { scope, encryption };
         let claims = reader.primary_claims(pair).await?;
-        let pods = reader.pods_near(&primary, &claims, &claims).await?;
+        let pods = if let Some(census) = census {
+            let (pods, taken) = reader.pods_and_census(&primary, &claims, revision).await?;
+            census.get_or_init(|| taken);
+            pods
+        } else {
+            reader.pods_near(&primary, &claims, &claims).await?
+        };
         let (sender, known) = channel(KnownPods { pods, revision });
         let task = Task { primary, scope: Arc::clone(scope), encryption: encryption.clone(), claims, known: sender };
         let follow = async move {
@@ -115,7 +129,7 @@ impl Task {
                 let found = reader.pods_near(primary, claims, &bound).await?;
                 known.send_modify(|known| known.pods.0.extend(found.0));
             }
-        } else if is_in(PODS) && scope.prefix_and_namespace(key).is_some_and(|(_, name)| claims.has_namespace(name)) {
+        } else if is_in(PODS) && claims.is_near(scope, key) {
             encryption.unwrap_keys(from_ref(stored)).await;
             known.send_modify(|known| known.pods.set(&encryption.keyring, claims, stored));
         }

@@ -3,10 +3,12 @@
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::link::pods::PodCensus;
 use etcd_sync_core::link::waiting::VOLUMES;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
+use etcd_sync_core::scope::pods::PODS;
 use etcd_sync_model::journal::VolumePods;
 use etcd_sync_pair::cluster::pod_families::visit_families;
 use etcd_sync_pair::cluster::read::Scan;
@@ -14,11 +16,8 @@ use etcd_sync_pair::pair::Pair;
 
 use super::plan::{Claims, Cordons, NODES, PodsByKey, is_replica_without_claims};
 
-/// The volumes or nodes in the first request.
-const PAGE: i64 = 200;
-
-/// The pods in the first page of each namespace. A pod has about 10 KB.
-const PODS_PAGE: i64 = 20;
+/// The objects in the first page of each range. A pod has about 10 KB.
+const PAGE: i64 = 20;
 
 /// Reads volumes, pods and nodes.
 #[derive(Clone, Copy)]
@@ -64,9 +63,28 @@ impl VolumeReader<'_> {
     pub(super) async fn pods_near(self, etcd: &Etcd, claims: &Claims, near: &Claims) -> Result<PodsByKey, Error> {
         let mut pods = PodsByKey::default();
         let add = |pod: KeyValue| pods.set(&self.encryption.keyring, claims, &pod);
-        let scan = Scan::objects(etcd, self.encryption, self.pod_ranges(near), PODS_PAGE);
-        let outcome = Box::pin(scan.for_each_unordered(add)).await;
+        let outcome = self.for_each(etcd, self.pod_ranges(near), add).await;
         finish(pods, outcome)
+    }
+
+    /// Like [`VolumeReader::pods`], but reads all Pods and takes their census. The cluster has reached `revision`.
+    pub(super) async fn pods_and_census(
+        self,
+        etcd: &Etcd,
+        claims: &Claims,
+        revision: Revision,
+    ) -> Result<(PodsByKey, PodCensus), Error> {
+        let keyring = &self.encryption.keyring;
+        let mut pods = PodsByKey::default();
+        let mut census = PodCensus::new(self.scope.ranges_below(PODS), revision);
+        let add = |pod: KeyValue| {
+            census.add(keyring, &pod);
+            if claims.is_near(self.scope, &pod.key) {
+                pods.set(keyring, claims, &pod);
+            }
+        };
+        self.for_each(etcd, self.scope.ranges_below(PODS), add).await?;
+        Ok((pods, census))
     }
 
     /// Like [`VolumeReader::pods`], but reads only one replica of a Deployment that has no claims. That is enough for a
@@ -93,12 +111,8 @@ impl VolumeReader<'_> {
         claims.pod_directories().iter().flat_map(|directory| self.scope.ranges_below(directory)).collect()
     }
 
-    async fn for_each(self, etcd: &Etcd, ranges: Vec<KeyRange>, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
-        let mut scan = Scan::objects(etcd, self.encryption, ranges, PAGE);
-        while let Some(page) = Box::pin(scan.next()).await? {
-            page.kvs.into_iter().for_each(&mut visit);
-        }
-        Ok(())
+    async fn for_each(self, etcd: &Etcd, ranges: Vec<KeyRange>, visit: impl FnMut(KeyValue)) -> Result<(), Error> {
+        Box::pin(Scan::objects(etcd, self.encryption, ranges, PAGE).for_each_unordered(visit)).await
     }
 }
 

@@ -6,8 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_kms::Encryption;
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::request::{Compare, Op, Txn};
+use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::addresses::PrimaryAddresses;
+use etcd_sync_core::link::pods::PodCensus;
 use etcd_sync_core::link::rejoining::role_unchanged;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::dependents::{Dependents, Removal};
@@ -34,16 +35,36 @@ pub struct DemotedPrimary<'a> {
 
 impl DemotedPrimary<'_> {
     /// Sets the guards of all pairs, after the promotion of `run`. Their keys are out of scope, so none counts as a lost
-    /// write. Only the gate and the block are set before `released` completes, because the rest reads every Pod.
-    pub async fn guard(&self, demoted: &ClusterSnapshot, run: &str, released: impl Future<Output = ()>) -> Result<()> {
+    /// write. Only the gate and the block are set before `released` completes, because the rest deletes every Pod.
+    pub async fn guard(
+        &self,
+        demoted: &ClusterSnapshot,
+        run: &str,
+        census: Option<&PodCensus>,
+        released: impl Future<Output = ()>,
+    ) -> Result<()> {
         let DemotedPrimary { config, pair, encryption } = *self;
         let fence = &role_unchanged(&pair.keys, demoted.role_entry.as_ref());
         let read = || async { Ok(Box::pin(DemotedPair::all(pair, &config.scope, encryption)).await?) };
         let all = with_retries(read).await?;
         let released = released.shared();
-        let guard = |one| Box::pin(self.guard_pair(one, fence, run, released.clone()));
+        let guard_pair = async |one: &DemotedPair| {
+            let DemotedPair { pair, scope: settings, rules } = one;
+            let guards = one.guards(encryption).with_census(census);
+            let scope = &guards.scope_for(settings, rules).await?;
+            with_retries(|| guards.record_prefixes(from_ref(fence))).await?;
+            with_retries(|| Box::pin(guards.set_objects(scope, from_ref(fence)))).await?;
+            released.clone().await;
+            let removal = Removal { ends_pods: guards.pods(scope).has_unwanted().await?, ..Removal::default() };
+            if removal.ends_pods {
+                info!("ending the old primary's pods");
+            }
+            // The objects that the ending pods own are saved first.
+            Box::pin(Dependents { pair: &pair.reversed(), scope, encryption }.save(&removal, fence, run)).await?;
+            stop_programs(&guards, &pair.standby, settings, rules, from_ref(fence)).await
+        };
         // A failure of one pair must not leave the others without guards.
-        join_all(all.iter().map(guard)).await.into_iter().collect()
+        join_all(all.iter().map(|one| Box::pin(guard_pair(one)))).await.into_iter().collect()
     }
 
     /// Waits until the new primary has no pod block.
@@ -52,30 +73,6 @@ impl DemotedPrimary<'_> {
         while guards.has_whole_block().await.unwrap_or(true) {
             sleep(POLL_INTERVAL).await;
         }
-    }
-
-    /// The objects that the ending pods own are saved first.
-    async fn guard_pair(
-        &self,
-        demoted: &DemotedPair,
-        fence: &Compare,
-        run: &str,
-        released: impl Future<Output = ()>,
-    ) -> Result<()> {
-        let DemotedPair { pair, scope: settings, rules } = demoted;
-        let encryption = self.encryption;
-        let pair = &pair.reversed();
-        let guards = demoted.guards(encryption);
-        let scope = &guards.scope_for(settings, rules).await?;
-        with_retries(|| guards.record_prefixes(from_ref(fence))).await?;
-        with_retries(|| Box::pin(guards.set_objects(scope, from_ref(fence)))).await?;
-        released.await;
-        let removal = Removal { ends_pods: guards.pods(scope).has_unwanted().await?, ..Removal::default() };
-        if removal.ends_pods {
-            info!("ending the old primary's pods");
-        }
-        Box::pin(Dependents { pair, scope, encryption }.save(&removal, fence, run)).await?;
-        stop_programs(settings, pair, encryption, rules, fence.clone()).await
     }
 
     /// Records the addresses of the standby, so that `undo --reclaim` has the same evidence as a failover.

@@ -4,7 +4,7 @@ use std::slice::from_ref;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
-use common_etcd::WriteError;
+use common_etcd::{Etcd, WriteError};
 use common_kms::Encryption;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::request::Compare;
@@ -20,6 +20,8 @@ use etcd_sync_pair::record::ledgers::local_keys;
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
 
 use crate::switch::retry::with_retries;
+
+const NOT_STOPPED: &str = "the programs of the new standby have not stopped";
 
 /// The operation for `pair.standby`, which was the primary.
 #[derive(Clone, Copy)]
@@ -52,7 +54,16 @@ impl BecomeStandby<'_> {
     /// Sets all guards while `fence` is true. It returns when no program that could miss its objects acts any more.
     pub async fn stop_programs(&self, fence: Compare) -> Result<()> {
         let BecomeStandby { config, pair, encryption, rules } = *self;
-        stop_programs(&config.scope, pair, encryption, rules, fence).await
+        if !config.scope.has_kubernetes() {
+            return Ok(());
+        }
+        let guards = &Guards::new(&pair.standby, &pair.keys, encryption, &config.scope);
+        let fence = from_ref(&fence);
+        // The gate and the block must not depend on an answer of the primary.
+        let set =
+            || async { Box::pin(guards.set_objects(&guards.scope_for(&config.scope, rules).await?, fence)).await };
+        with_retries(set).await.context(NOT_STOPPED)?;
+        stop_programs(guards, &pair.primary, &config.scope, rules, fence).await
     }
 
     /// The programs that would miss objects, and that the operator has not allowed.
@@ -78,27 +89,20 @@ impl BecomeStandby<'_> {
     }
 }
 
-/// [`BecomeStandby::stop_programs`] for any pair.
+/// Sets the remaining guards of a cluster that has the gate and the block, and that `primary` replaces.
 pub(super) async fn stop_programs(
+    guards: &Guards<'_>,
+    primary: &Etcd,
     scope: &Scope,
-    pair: &Pair,
-    encryption: &Encryption,
     rules: &PodRules,
-    fence: Compare,
+    fence: &[Compare],
 ) -> Result<()> {
-    if !scope.has_kubernetes() {
-        return Ok(());
-    }
-    let guards = &Guards::new(&pair.standby, &pair.keys, encryption, scope);
     let set = || async {
-        let fence = from_ref(&fence);
-        // The gate and the block must not depend on an answer of the primary.
-        Box::pin(guards.set_objects(&guards.scope_for(scope, rules).await?, fence)).await?;
-        let scope = Box::pin(guards.scope_beside(&pair.primary, scope, rules)).await?;
+        let scope = Box::pin(guards.scope_beside(primary, scope, rules)).await?;
         Box::pin(guards.record_origins(&scope, fence)).await?;
-        Box::pin(guards.set(&scope, HeldLeases::OfBoth(&pair.primary), fence)).await
+        Box::pin(guards.set(&scope, HeldLeases::OfBoth(primary), fence)).await
     };
-    with_retries(set).await.context("the programs of the new standby have not stopped")
+    with_retries(set).await.context(NOT_STOPPED)
 }
 
 /// The pods that end when the standby of `pair` gets these rules, for a plan.

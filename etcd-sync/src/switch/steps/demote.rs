@@ -151,7 +151,9 @@ pub async fn guard_demoted(context: &super::Context<'_>, run: &str, ended: &Noti
         }
         let found = read(&context.pair).await?;
         match found.role() {
-            Role::Demoted { token } if token == run => demoted.guard(&found, run, released).await,
+            Role::Demoted { token } if token == run => {
+                demoted.guard(&found, run, context.pod_census.get(), released).await
+            }
             _ => Ok(()),
         }
     };

@@ -147,7 +147,7 @@ impl SwitchKind<'_> {
                 demote::demote(context, &flags.writers, journal).await?
             }
             (Step::StopWriters, Switchover { flags, volumes, .. }) => {
-                writers::stop_writers(context, &flags.writers, volumes, journal).await?
+                writers::stop_writers(context, &flags.writers, &mut mem::take(volumes), journal).await?
             }
             (Step::MarkPrimaryDemoted | Step::StopWriters, Rewind(rewind)) => {
                 rewind.stop_primary(context, step, journal).await?

@@ -16,12 +16,13 @@ pub struct SharedVolumes(Option<PodFollower>);
 
 impl SharedVolumes {
     /// Reads the volumes and their pods, unless they are followed already. Call it before the writers stop, so that the
-    /// write pause does not grow with their number.
-    pub async fn follow(&mut self, context: &Context<'_>) -> Result<()> {
-        let Context { config, pair, scope, encryption, .. } = context;
+    /// write pause does not grow with their number. With `takes_census`, it also fills [`Context::pod_census`].
+    pub async fn follow(&mut self, context: &Context<'_>, takes_census: bool) -> Result<()> {
+        let Context { config, pair, scope, encryption, pod_census, .. } = context;
         let activates_volumes = scope.has_kubernetes() && !scope.has_live_volumes();
         if activates_volumes && self.0.as_mut().is_none_or(PodFollower::has_failed) {
-            self.0 = Some(Box::pin(PodFollower::start(pair, &config.scope, encryption)).await.context(UNREADABLE)?);
+            let started = PodFollower::start(pair, &config.scope, encryption, takes_census.then_some(pod_census));
+            self.0 = Some(Box::pin(started).await.context(UNREADABLE)?);
         }
         Ok(())
     }
@@ -33,7 +34,7 @@ impl SharedVolumes {
         {
             self.0 = None;
         }
-        self.follow(context).await?;
+        self.follow(context, false).await?;
         let pods = self.0.as_ref().map(PodFollower::pods).unwrap_or_default();
         Ok(unreviewed(pods, &context.config.reviewed))
     }

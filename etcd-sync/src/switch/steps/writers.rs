@@ -46,7 +46,7 @@ pub async fn stop_writers(
     let WriterFlags { stop_writers_command: command, writers_timeout, .. } = flags;
     let site = Site::primary(context.config);
     let confirm = context.procedure.confirm;
-    volumes.follow(context).await?;
+    volumes.follow(context, false).await?;
     if command.is_none() || !confirm.yes {
         let pods = volumes.pods(context).await?;
         if !pods.is_empty() {

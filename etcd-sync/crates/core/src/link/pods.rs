@@ -1,6 +1,6 @@
 //! Decides which of a standby's pods must not run, and how each one is ended.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fmt;
 
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::holds::name as namespaced_name;
 use super::trial_pods;
-use crate::etcd::kv::{KeyValue, Revision};
+use crate::etcd::kv::{KeyRange, KeyValue, Revision};
 use crate::etcd::request::Op;
 use crate::object::Header;
 use crate::object::encryption::Keyring;
@@ -44,8 +44,17 @@ pub struct PodList {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnwantedPod {
     stored: KeyValue,
-    /// `None` if the value cannot be read.
+    /// `None` if the value cannot be read, or was not read.
     pod: Option<Pod>,
+}
+
+/// The result of reading all Pods once. Until a Pod changes, its key and revision then show whether it is unwanted.
+#[derive(Debug)]
+pub struct PodCensus {
+    ranges: Vec<KeyRange>,
+    revision: Revision,
+    /// The Pods that are finished or exempt.
+    harmless: HashSet<Bytes>,
 }
 
 /// Whether the pod block applies to the Pod with this key. Pods that a rule includes are left to the synchronizer.
@@ -95,12 +104,37 @@ impl fmt::Display for PodList {
     }
 }
 
+impl PodCensus {
+    /// Begins a census. Every Pod in `ranges` must be added, as it is at `revision` or later.
+    pub fn new(ranges: Vec<KeyRange>, revision: Revision) -> PodCensus {
+        PodCensus { ranges, revision, harmless: HashSet::new() }
+    }
+
+    pub fn add(&mut self, keyring: &Keyring, stored: &KeyValue) {
+        if UnwantedPod::of(keyring, stored.clone()).is_none() {
+            // A slice would keep the whole response in memory.
+            self.harmless.insert(Bytes::copy_from_slice(&stored.key));
+        }
+    }
+
+    /// Whether a Pod whose key [`is_blocked`] is known to be unwanted. Otherwise only its value can tell.
+    pub fn is_unwanted(&self, listed: &KeyValue) -> bool {
+        let was_read = listed.mod_revision <= self.revision && self.ranges.iter().any(|one| one.contains(&listed.key));
+        was_read && !self.harmless.contains(&listed.key)
+    }
+}
+
 impl UnwantedPod {
     /// Examines a Pod whose key [`is_blocked`]. One that cannot be read counts as unwanted.
     pub fn of(keyring: &Keyring, stored: KeyValue) -> Option<UnwantedPod> {
         let pod = keyring.decrypt(&stored.key, &stored.value).ok().and_then(|plain| Pod::decode(&plain));
         let is_harmless = pod.as_ref().is_some_and(|pod| pod.is_finished || is_exempt(&pod.header));
         (!is_harmless).then_some(UnwantedPod { stored, pod })
+    }
+
+    /// A Pod that a [`PodCensus`] knows. It can be counted and deleted, but not ended gracefully.
+    pub fn unread(listed: KeyValue) -> UnwantedPod {
+        UnwantedPod { stored: listed, pod: None }
     }
 
     pub fn key(&self) -> &Bytes {
@@ -167,6 +201,20 @@ mod tests {
         let mut list = PodList::default();
         list.add(&unwanted(owned_by("ReplicaSet"), "node-1", "Pending").unwrap());
         assert_eq!((list.to_string().as_str(), list.nodes_text().as_str()), ("1 pod (shop/web)", "node-1"));
+    }
+
+    #[test]
+    fn census_knows_only_unchanged_unwanted_pods_in_its_ranges() {
+        let stored = |key: &'static str, mod_revision, phase: &str| {
+            let value = json!({"kind": "Pod", "metadata": {}, "status": {"phase": phase}}).to_string().into();
+            KeyValue { key: key.into(), value, create_revision: 1, mod_revision, lease: 0 }
+        };
+        let mut census = PodCensus::new(vec![KeyRange::prefix(b"/a/")], 5);
+        census.add(&Keyring::none(), &stored("/a/web", 5, "Running"));
+        census.add(&Keyring::none(), &stored("/a/job", 5, "Succeeded"));
+        let is_known = |(key, revision)| census.is_unwanted(&stored(key, revision, ""));
+        let listed = [("/a/web", 5), ("/a/web", 6), ("/a/job", 5), ("/b/web", 5)];
+        assert_eq!(listed.map(is_known), [true, false, false, false]);
     }
 
     #[test]

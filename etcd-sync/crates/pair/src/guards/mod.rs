@@ -16,6 +16,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::link::holds::name as hold_name;
 use etcd_sync_core::link::overlap::kubernetes_prefixes;
+use etcd_sync_core::link::pods::PodCensus;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::{PODS, PodRules};
@@ -41,18 +42,24 @@ pub struct Guards<'a> {
     keys: StateKeys,
     /// The link's Kubernetes prefixes. Links cannot overlap, so the objects below them belong to no other link.
     prefixes: Vec<String>,
+    census: Option<&'a PodCensus>,
 }
 
 impl<'a> Guards<'a> {
     pub fn new(etcd: &'a Etcd, keys: &StateKeys, encryption: &'a Encryption, scope: &Scope) -> Self {
         let prefixes = scope.kubernetes_prefixes().map(str::to_owned).collect();
-        Guards { etcd, encryption, keys: keys.clone(), prefixes }
+        Guards { etcd, encryption, keys: keys.clone(), prefixes, census: None }
     }
 
     /// The guards of a link whose settings are not known.
     pub fn of_link(etcd: &'a Etcd, link: &Link, encryption: &'a Encryption) -> Self {
         let prefixes = kubernetes_prefixes(&link.prefix_list().unwrap_or_default()).cloned().collect();
-        Guards { etcd, encryption, keys: StateKeys::new(&link.name), prefixes }
+        Guards { etcd, encryption, keys: StateKeys::new(&link.name), prefixes, census: None }
+    }
+
+    /// The same guards, which do not read the Pods again that are unchanged since this cluster's `census`.
+    pub fn with_census(self, census: Option<&'a PodCensus>) -> Self {
+        Guards { census, ..self }
     }
 
     /// Finds the guards that are in place.
@@ -88,9 +95,9 @@ impl<'a> Guards<'a> {
 
     /// Writes the gate and the block where they are missing or differ. Returns whether it has written anything.
     pub async fn restore(&self, scope: &Scope, fence: &[Compare]) -> Result<bool, GuardError> {
-        let gate = Box::pin(self.write_gates(scope, fence)).await;
-        let block = Box::pin(self.write_block(scope, fence)).await?;
-        Ok(gate? || block)
+        let (gate, block) =
+            tokio::join!(Box::pin(self.write_gates(scope, fence)), Box::pin(self.write_block(scope, fence)));
+        Ok(block? | gate?)
     }
 
     /// Sends the writes of [`Guards::set`] behind a false fence. etcd checks their permissions, and applies none.
@@ -144,7 +151,7 @@ impl<'a> Guards<'a> {
     where
         'a: 's,
     {
-        Pods { etcd: self.etcd, scope, encryption: self.encryption }
+        Pods { etcd: self.etcd, scope, encryption: self.encryption, census: self.census }
     }
 
     /// The object that renews the holds, and follows the primary's Leases.

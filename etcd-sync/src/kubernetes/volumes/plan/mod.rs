@@ -14,8 +14,8 @@ use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::scope::content;
 use etcd_sync_core::scope::pods::PODS;
+use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_model::journal::{Pod, PodOwner, VolumePods};
 use etcd_sync_model::recovery::fields::{Fields, Path};
 
@@ -76,9 +76,11 @@ impl Claims {
         has_grown
     }
 
-    /// Whether the pods of a namespace may use these claims.
-    pub fn has_namespace(&self, namespace: &str) -> bool {
-        self.includes_all || self.by_namespace.contains_key(namespace)
+    /// Whether the Pod with this key is in a namespace that may have one of these claims.
+    pub fn is_near(&self, scope: &Scope, key: &[u8]) -> bool {
+        scope
+            .prefix_and_namespace(key)
+            .is_some_and(|(_, name)| self.includes_all || self.by_namespace.contains_key(name))
     }
 
     fn contains(&self, namespace: &str, claim: &str) -> bool {

@@ -22,9 +22,11 @@ use etcd_sync_model::recovery::object::key_value;
 use etcd_sync_model::rewind::{Change, RewindInput, RewindPlan, Stored};
 use etcd_sync_model::saved::{Location, SavedBy};
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_pair::cluster::space::{SpaceEstimate, growth, growth_by};
+use etcd_sync_pair::cluster::space::{SpaceBudget, SpaceEstimate, growth, growth_by};
 use etcd_sync_pair::dependents::Dependents;
+use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::waiting_keys;
+use etcd_sync_pair::record::waiting::activation_growth;
 use etcd_sync_pair::undo_log::{ForeignWatch, LoadedLog};
 use etcd_sync_pair::write_back::{ROUNDS_MAX, SETTLE_TIME};
 use etcd_sync_undo_log::{EarlierValue, Recorder, Target, Version};
@@ -169,7 +171,9 @@ impl<'a> RewindSteps<'a> {
         let removed = &Vec::from_iter(removed.iter().copied().chain(&plan.dependents));
         backup.check_room(&context.pair, removed, written).await?;
         let saved = if backup.location() == Location::Etcd { growth_by(removed.iter().copied()) } else { 0 };
-        space::estimate_promotion(&context.pair, written + saved).await
+        let Pair { standby, keys, .. } = &context.pair;
+        let activated = activation_growth(standby, keys).await.context("the waiting objects cannot be read")?;
+        Ok(SpaceBudget::for_promotion(standby).estimate_unless_negligible(written + saved + activated).await)
     }
 
     fn backup(&self, context: &Context<'_>) -> Backup {

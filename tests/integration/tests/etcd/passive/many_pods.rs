@@ -82,6 +82,8 @@ async fn pods_are_not_read_in_the_write_pause_and_end_in_concurrent_batches() ->
     let (pause_bytes, ending_trips) = (sent - at_stop, round_trips.count() - trips);
     println!("{PODS} Pods: {pause_bytes} bytes from the primary in the pause, {ending_trips} round trips to end them");
     ensure!(pause_bytes < (PODS * POD_BYTES / 20) as u64 && ending_trips < 45);
+    let ending_bytes = old.sent_bytes().await? - sent;
+    ensure!(ending_bytes < (PODS * POD_BYTES / 2) as u64, "the Pods were read again: {ending_bytes} bytes");
     ensure!(old.client().count(&KeyRange::prefix(DIRECTORY.as_bytes())).await? == 0);
     Ok(())
 }

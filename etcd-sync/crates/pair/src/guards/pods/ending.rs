@@ -47,7 +47,8 @@ impl Pods<'_> {
         while self.has_api_server().await? {
             let began = Instant::now();
             let is_due = move |pod: &UnwantedPod| ends_agents || !pod.is_node_agent();
-            let (pods, _) = self.change_each(fence, is_due, |pod| pod.graceful_deletion(keyring, now_ms())).await?;
+            let write = |pod: &UnwantedPod| pod.graceful_deletion(keyring, now_ms());
+            let (pods, _) = Pods { census: None, ..*self }.change_each(fence, is_due, write).await?;
             if pods.is_empty() && ends_agents {
                 return Ok(());
             } else if pods.is_empty() {
@@ -88,7 +89,7 @@ impl Pods<'_> {
                 return Ok(());
             }
         }
-        Err(GuardError::PodsRunning(self.unwanted().await?))
+        Err(GuardError::PodsRunning(Pods { census: None, ..*self }.unwanted().await?))
     }
 
     pub(in crate::guards) async fn has_api_server(&self) -> Result<bool, GuardError> {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
-use etcd_sync_core::link::pods::{PodList, UnwantedPod, is_blocked, is_in_blocked_namespace};
+use etcd_sync_core::link::pods::{PodCensus, PodList, UnwantedPod, is_blocked, is_in_blocked_namespace};
 use etcd_sync_core::object::{header, pod};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::NAMESPACES;
@@ -29,6 +29,8 @@ pub use self::waking::Waker;
 const KEYS_AT_ONCE: i64 = 10_000;
 /// The objects of one batch. One transaction can change them all.
 const BATCH_OBJECTS: usize = 100;
+/// The Pods of one batch that has no values.
+const BATCH_KEYS: usize = 1_000;
 
 type Batches<'a, T> = BoxStream<'a, Result<Vec<T>, Error>>;
 
@@ -38,6 +40,7 @@ pub struct Pods<'a> {
     pub(super) etcd: &'a Etcd,
     pub(super) scope: &'a Scope,
     pub(super) encryption: &'a Encryption,
+    pub(super) census: Option<&'a PodCensus>,
 }
 
 impl<'a> Pods<'a> {
@@ -53,13 +56,7 @@ impl<'a> Pods<'a> {
 
     /// Whether there is any such pod. The reading stops at the first.
     pub async fn has_unwanted(&self) -> Result<bool, Error> {
-        let mut batches = self.all_unwanted();
-        while let Some(batch) = batches.try_next().await? {
-            if !batch.is_empty() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        self.all_unwanted().try_any(|batch| ready(!batch.is_empty())).await
     }
 
     /// The UIDs of the unwanted pods that have one of these keys.
@@ -80,19 +77,25 @@ impl<'a> Pods<'a> {
             let Ok(plain) = self.encryption.keyring.decrypt(&stored.key, &stored.value) else { return true };
             header(&plain).ok().is_none_or(|header| pod::wants_pods(&header, &plain))
         };
-        for directory in WORKLOADS {
-            let mut workloads = self.directory(directory, is_in_blocked_namespace);
-            while let Some(batch) = workloads.try_next().await? {
-                if batch.iter().any(wants_pods) {
-                    return Ok(true);
-                }
+        let mut pages = self.listed(&WORKLOADS, is_in_blocked_namespace);
+        while let Some(page) = pages.try_next().await? {
+            let workloads = self.objects(self.etcd, page.into_iter().map(|kv| kv.key).collect());
+            if workloads.try_any(|batch| ready(batch.iter().any(wants_pods))).await? {
+                return Ok(true);
             }
         }
         Ok(false)
     }
 
+    /// Reads the values of the blocked Pods, except those that the census knows.
     fn all_unwanted(self) -> Batches<'a, UnwantedPod> {
-        self.only_unwanted(self.directory(PODS, is_blocked))
+        let examine = move |mut listed: Vec<KeyValue>| {
+            let is_known = |kv: &mut KeyValue| self.census.is_some_and(|census| census.is_unwanted(kv));
+            let known = Vec::from_iter(listed.extract_if(.., is_known));
+            let known = stream::iter(known).map(UnwantedPod::unread).chunks(BATCH_KEYS).map(Ok);
+            known.chain(self.only_unwanted(self.objects(self.etcd, listed.into_iter().map(|kv| kv.key).collect())))
+        };
+        self.listed(&[PODS], is_blocked).map_ok(examine).try_flatten().boxed()
     }
 
     fn only_unwanted(self, pods: Batches<'a, KeyValue>) -> Batches<'a, UnwantedPod> {
@@ -100,15 +103,14 @@ impl<'a> Pods<'a> {
         pods.map_ok(move |batch| batch.into_iter().filter_map(|pod| UnwantedPod::of(keyring, pod)).collect()).boxed()
     }
 
-    /// The objects of a directory whose keys are wanted. No other values are read.
-    fn directory(self, directory: &str, is_wanted: fn(&Scope, &[u8]) -> bool) -> Batches<'a, KeyValue> {
-        let pages = Scan::keys(self.etcd, self.scope.ranges_below(directory), KEYS_AT_ONCE);
-        let objects = stream::try_unfold(pages, move |mut pages| async move {
+    /// The wanted keys of these directories, without their values.
+    fn listed(self, directories: &[&str], is_wanted: fn(&Scope, &[u8]) -> bool) -> Batches<'a, KeyValue> {
+        let ranges = Vec::from_iter(directories.iter().flat_map(|directory| self.scope.ranges_below(directory)));
+        let pages = stream::try_unfold(Scan::keys(self.etcd, ranges, KEYS_AT_ONCE), move |mut pages| async move {
             let Some(page) = pages.next().await? else { return Ok::<_, Error>(None) };
-            let keys = page.kvs.into_iter().map(|kv| kv.key).filter(|key| is_wanted(self.scope, key));
-            Ok(Some((self.objects(self.etcd, keys.collect()), pages)))
+            Ok(Some((Vec::from_iter(page.kvs.into_iter().filter(|kv| is_wanted(self.scope, &kv.key))), pages)))
         });
-        objects.try_flatten().boxed()
+        pages.boxed()
     }
 
     /// The newest values of the keys that exist in `etcd`, ready to be decrypted.
