@@ -23,7 +23,8 @@ const RULE: &str = "--rule=exclude * namespace=shop name=local-*";
 
 /// Stores an object whose UID is its key.
 async fn put(cluster: &Cluster, key: &str, owners: &[&str]) -> Result<()> {
-    let reference = |uid: &&str| json!({"apiVersion": "v1", "kind": "Owner", "name": "owner", "uid": uid});
+    let reference =
+        |uid: &&str| json!({"apiVersion": "v1", "kind": "Owner", "name": uid.rsplit('/').next(), "uid": uid});
     let metadata = json!({"name": key.rsplit('/').next(), "uid": key, "ownerReferences": Value::from_iter(owners.iter().map(reference))});
     cluster.put(key, json!({"apiVersion": "v1", "kind": "Object", "metadata": metadata}).to_string()).await.map(drop)
 }
