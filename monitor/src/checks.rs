@@ -293,6 +293,7 @@ impl Worker {
             scope: &self.config.shared.scope,
             encryption: &encryption,
             deep,
+            known_equal: None,
             limit,
             checkpoint_wait: (limit / 2).min(CHECKPOINT_WAIT_MAX),
             pace: Some(ReadThrottle {

@@ -158,6 +158,7 @@ async fn compare(
         scope,
         encryption,
         deep: true,
+        known_equal: None,
         limit,
         checkpoint_wait: (limit / 2).min(CONSISTENCY_WAIT_MAX),
         pace: None,

@@ -23,7 +23,7 @@ pub async fn run(config: Config, check: CheckArgs) -> Result<Ending> {
     let pair = Pair::new(&config)?;
     let encryption = config.encryption()?;
     let error_context = "cannot compare the clusters";
-    let report = compare(&pair, &config.scope, &encryption, check.deep, check.timeout, error_context).await?;
+    let report = compare(&pair, &config.scope, &encryption, check.deep, None, check.timeout, error_context).await?;
     let mut observer = Observer::for_command(&config)?;
     let observation = observe(&pair).await;
     let source = observation.source_role();

@@ -12,6 +12,7 @@ mod writers;
 use anyhow::Result;
 use etcd_sync_config::Config;
 use etcd_sync_core::link::side::{Side, Sides};
+use etcd_sync_pair::cluster::space::growth_by;
 use etcd_sync_pair::pair::Pair;
 
 use self::flags::DiscardArgs;
@@ -21,7 +22,7 @@ use super::change::{self, Operation};
 use crate::output::task::ManualTask;
 use crate::output::{Answers, CommandOutcome, Decision, Ending, OnRefusal, refuse};
 use crate::switch::PreparedRun;
-use crate::switch::rejoin::plan::{StartingPoint, Terms, check_kept, start_of_discard};
+use crate::switch::rejoin::plan::{Differences, StartingPoint, Terms, check_kept, start_of_discard};
 use crate::switch::rejoin::{Rejoin, Report, read_clusters};
 
 const NOT_CHANGED: &str = "this call changed no data";
@@ -58,15 +59,22 @@ impl Operation for Discard<'_> {
         let DiscardFacts { state, tally, abandoned_runs, other_links } = &mut facts;
         // The keys are read only for a discard that has work to do, and may do it.
         if let Ok(StartingPoint::Diverged(divergence)) = start_of_discard(&state.clusters, &state.runs) {
-            let mut differences =
-                rejoin.compare(&state.clusters, divergence, |key| tally.add(key, &divergence)).await?;
-            if check_kept(&state.clusters, &differences, args.shared.accept_other_history).is_ok() {
+            let compare = async {
+                let mut growth = 0;
+                let found = rejoin.compare(&state.clusters, divergence, |key| {
+                    tally.add(key, &divergence);
+                    growth += growth_by(key.old.iter().filter(|_| tally.must_wait(key)));
+                });
+                let found = found.await?;
+                Ok(Differences { copy_growth: found.copy_growth + growth, ..found })
+            };
+            let changes = Box::pin(rejoin.read_changes(state, compare)).await?;
+            if check_kept(&state.clusters, &changes.differences, args.shared.accept_other_history).is_ok() {
                 state.preflight = rejoin.read_preflight().await?;
             }
+            state.changes = Some(changes);
             *abandoned_runs = runs::unfinished(&rejoin.pair).await?;
             *other_links = runs::other_links(&rejoin.pair, divergence.revision).await?.unsaved;
-            differences.copy_growth += waiting::growth(&rejoin.pair, tally.to_wait.clone()).await?;
-            state.changes = Some(Box::pin(rejoin.read_changes(state, differences)).await?);
         }
         Ok((facts, prepared))
     }

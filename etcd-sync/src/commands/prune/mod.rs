@@ -105,7 +105,7 @@ impl Operation for Prune<'_> {
             return Ok(facts);
         }
         let error_context = "cannot determine which keys are surplus";
-        let report = compare(pair, scope, encryption, false, options.timeout, error_context).await?;
+        let report = compare(pair, scope, encryption, false, None, options.timeout, error_context).await?;
         // The standby may have been promoted or paused during the comparison.
         facts.record = read_record().await?;
         facts.paused.clone_from(&report.at.paused);

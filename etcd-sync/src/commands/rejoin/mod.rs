@@ -6,13 +6,9 @@ mod steps;
 
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::side::Direction;
-use etcd_sync_core::scope::Decision as ScopeDecision;
-use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_pair::cluster::listing::leased_keys;
-use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::compare::verdict::remove_arrived;
 use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::pair::Pair;
@@ -25,9 +21,6 @@ use crate::output::{Answers, CommandOutcome, Decision, Ending, refuse};
 use crate::switch::PreparedRun;
 use crate::switch::rejoin::plan::{StartingPoint, Terms};
 use crate::switch::rejoin::{Rejoin, Report, read_clusters};
-
-/// Values read at once in the search for a key to synchronize.
-const PAGE: i64 = 100;
 
 /// Saves the old primary's differing values, makes it a standby, copies the new primary's data, and compares both.
 /// `config` must have the direction of the rejoin. Exits with code 1 after a refusal, or if the result is incomplete.
@@ -69,7 +62,8 @@ impl Operation for RejoinCommand<'_> {
         let mut facts = RejoinFacts {
             last_check,
             is_as_configured: config.direction == Direction::Configured && !config.follow_roles,
-            old_is_empty: is_unknown && self.is_empty().await.context("the old primary cannot be read")?,
+            old_is_empty: is_unknown
+                && !rejoin.has_data(&pair.standby).await.context("the old primary cannot be read")?,
             guards: guards.context("the guards cannot be read")?,
             writes: WritesOfBoth::default(),
             leased: LeasedKeys::default(),
@@ -80,8 +74,9 @@ impl Operation for RejoinCommand<'_> {
         let RejoinFacts { state, writes, leased, .. } = &mut facts;
         state.preflight = rejoin.read_preflight().await?;
         if state.preflight.is_none() {
-            let differences = rejoin.compare(&state.clusters, divergence, |key| writes.add(key, &divergence)).await?;
-            state.changes = Some(Box::pin(rejoin.read_changes(state, differences)).await?);
+            let compare = rejoin.compare(&state.clusters, divergence, |key| writes.add(key, &divergence));
+            let changes = Box::pin(rejoin.read_changes(state, compare)).await?;
+            state.changes = Some(changes);
             let found = leased_keys(&pair.standby, &config.scope, config.scope.plain_ranges()).await;
             *leased = LeasedKeys::of(&found.context("the old primary cannot be read")?);
         }
@@ -102,19 +97,5 @@ impl Operation for RejoinCommand<'_> {
 
     fn refusal_effect(report: &Report) -> Option<&'static str> {
         report.result.as_ref().is_none_or(|done| !done.role_changed).then_some("the old primary was not changed")
-    }
-}
-
-impl RejoinCommand<'_> {
-    /// Whether the old primary has nothing to synchronize. A new control plane has keys, but they are filtered.
-    async fn is_empty(&self) -> Result<bool> {
-        let Rejoin { config, pair, encryption, .. } = &self.rejoin;
-        let scope = &config.scope;
-        let kinds = Kinds::default();
-        let is_data = |kv: &KeyValue| {
-            scope.decide_kv(kv) == ScopeDecision::InScope
-                && !content::is_filtered(scope, &kinds, &encryption.keyring, kv)
-        };
-        Ok(!Scan::objects(&pair.standby, encryption, scope.scanned_ranges(), PAGE).any(is_data).await?)
     }
 }

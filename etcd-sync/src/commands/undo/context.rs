@@ -125,12 +125,17 @@ impl<'a> Undo<'a> {
     async fn read_effects(&self, promoted: StandbyRevision, rules: &PodRules) -> Result<Effects> {
         let Undo { config, pair, encryption, .. } = self;
         Box::pin(check_data(config)).await?;
-        let written = self.written(promoted).await?;
-        let readers = BecomeStandby { config, pair, encryption, rules }.readers().await?;
+        let written = self.written(promoted, promoted, &[]).await?;
+        let operation = BecomeStandby { config, pair, encryption, rules };
+        let (dependents, readers, ending) = tokio::try_join!(
+            Box::pin(self.dependents(promoted, &written)),
+            operation.readers(),
+            ending_pods(&config.scope, pair, encryption, rules),
+        )?;
         Ok(Effects {
-            dependents: dependents::keys(&self.dependents(promoted, &written).await?),
+            dependents: dependents::keys(&dependents),
             space: self.estimate_space(&written).await?,
-            ending: ending_pods(&config.scope, pair, encryption, rules).await?,
+            ending,
             readers: (!readers.0.is_empty()).then_some(readers),
             written,
         })

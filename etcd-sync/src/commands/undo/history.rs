@@ -15,7 +15,7 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::cluster::changes::changes_since;
 use etcd_sync_pair::cluster::space::{SpaceEstimate, growth_by};
 use etcd_sync_pair::dependents::{Dependents, Removal};
-use etcd_sync_pair::record::waiting::waiting;
+use etcd_sync_pair::record::ledgers::entries_at;
 use etcd_sync_pair::saved::write::{SaveError, exceeds_limits, save_for_run, space_for_saving};
 use futures_util::TryStreamExt;
 
@@ -26,16 +26,22 @@ use crate::output::site::Site;
 use crate::switch::space;
 
 impl Undo<'_> {
-    /// The keys in scope that changed after the promotion.
-    pub async fn written(&self, promoted: StandbyRevision) -> Result<Vec<ChangedKey>> {
+    /// The keys in scope that changed after the promotion. `earlier` is the result of a call that began after the revision
+    /// `since`, so only the later changes are read.
+    pub async fn written(
+        &self,
+        promoted: StandbyRevision,
+        since: StandbyRevision,
+        earlier: &[ChangedKey],
+    ) -> Result<Vec<ChangedKey>> {
         let mut keys = BTreeSet::new();
-        let scan = changes_since(&self.pair.standby, &self.config.scope, promoted.get(), |change| {
+        let scan = changes_since(&self.pair.standby, &self.config.scope, since.get(), |change| {
             keys.insert(Bytes::copy_from_slice(change.key));
             ControlFlow::Continue(())
         });
         scan.await
             .or_else(|error| if error.is_compacted() { refuse(UndoRefusal::Compacted) } else { Err(error.into()) })?;
-        let mut written = Vec::new();
+        let mut written = Vec::from_iter(earlier.iter().filter(|one| !keys.contains(&one.kv.key)).cloned());
         let standby = &self.pair.standby;
         let mut live = standby.get_many(keys.iter().cloned(), promoted.get());
         let mut waiting_value =
@@ -57,6 +63,7 @@ impl Undo<'_> {
             self.encryption.unwrap_keys(&values).await;
             written.extend(classify_key(&self.config.scope, &self.encryption.keyring, before.as_ref(), now.as_ref()));
         }
+        written.sort_by(|a, b| a.kv.key.cmp(&b.kv.key));
         Ok(written)
     }
 
@@ -69,12 +76,12 @@ impl Undo<'_> {
     /// The objects without a copy that lose their owners, because those wait again or are replaced.
     pub async fn dependents(&self, promoted: StandbyRevision, written: &[ChangedKey]) -> Result<Vec<KeyValue>> {
         let Undo { config, pair, encryption, .. } = self;
-        let waited = match waiting(&pair.standby, &pair.keys, promoted.get()).await {
+        let removed = match entries_at(&pair.standby, &pair.keys.waiting_prefix, promoted.get()).await {
             Err(Error::Compacted { .. }) => return refuse(UndoRefusal::Compacted),
             waited => waited.context("this cluster cannot be read")?,
         };
         let replaced = self.replaced(written).await?.into_iter().map(|kv| kv.key.clone()).collect();
-        let removal = Removal { removed: waited.keys().cloned().collect(), replaced, ..Removal::default() };
+        let removal = Removal { removed, replaced, ..Removal::default() };
         Ok(Dependents { pair, scope: &config.scope, encryption }.without_copy(&removal).await?)
     }
 

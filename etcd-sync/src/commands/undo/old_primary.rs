@@ -32,13 +32,18 @@ pub async fn is_superseded(Pair { primary, standby, keys }: &Pair, own: &Cluster
     Ok(other.is_promoted_later(&ObservedCluster { id: identity.cluster_id, record: own.clone(), open_run: None })?)
 }
 
-/// Compares both clusters as `discard` does, and refuses an old primary that was emptied, rebuilt or restored.
+/// Refuses an old primary that was emptied, rebuilt or restored, as `discard` does. Compares both clusters only if the
+/// record of its history does not prove that it has its data.
 pub async fn check_data(config: &Config) -> Result<()> {
     let options = RejoinOptions::default();
     let discard = Rejoin::new(Terms::DISCARD, config, &options)?;
     let (state, _) = discard.read_promoted().await?;
     let start = start_of_discard(&state.clusters, &state.runs).or_else(refuse)?;
     let StartingPoint::Diverged(divergence) = start else { return refuse(UndoRefusal::Changed) };
+    let history = &state.clusters.history;
+    if history.difference.is_none() && history.has_recorded_keys && discard.has_data(&discard.pair.primary).await? {
+        return Ok(());
+    }
     let differences = discard.compare(&state.clusters, divergence, |_| ()).await?;
     check_kept(&state.clusters, &differences, false).or_else(|refusal| refuse(UndoRefusal::OldPrimaryChanged(refusal)))
 }

@@ -176,7 +176,8 @@ impl Steps for UndoSteps<'_> {
         if !options.confirm.yes {
             Box::pin(check_data(config)).await?;
         }
-        let written = self.undo.written(promoted.revision).await?;
+        let written =
+            self.undo.written(promoted.revision, self.facts.record.revision, &self.facts.effects.written).await?;
         let is_by_user = |one: &&ChangedKey| !one.is_by_controller();
         if !written.iter().filter(is_by_user).eq(self.facts.effects.written.iter().filter(is_by_user)) {
             return refuse(UndoRefusal::WrittenMeanwhile);

@@ -150,7 +150,7 @@ impl<'a> Attempt<'a> {
         self.rejoin.become_standby(&self.state.clusters.rules)
     }
 
-    /// Compares again, because both clusters may have changed since the plan, and saves the values that the old one will
+    /// Compares the keys that differ or have changed since the plan, and saves the values that the old cluster will
     /// lose. `observe` is called for every key.
     pub async fn save(&mut self, mut observe: impl FnMut(&ClassifiedKey)) -> Result<Differences> {
         let planned = self.planned()?;
@@ -159,7 +159,7 @@ impl<'a> Attempt<'a> {
         let mut file = backup.begin(clusters.old.id, from.get(), planned.to_save())?;
         // Start the watch before the first page, so that no later write is missed.
         let recorder = rejoin.record_writes(backup, clusters.old.id, from + 1);
-        let walked = rejoin.walk(clusters, planned.divergence, Vec::new(), |one| {
+        let walked = rejoin.walk(clusters, planned.divergence, |one| {
             observe(one);
             if let Some(kv) = one.value_to_save() {
                 let is_discarded = terms.is_discard() && one.class != KeyClass::Dependent;

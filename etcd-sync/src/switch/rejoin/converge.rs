@@ -6,10 +6,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use common_runtime::retry::{self, Retryable};
 use common_runtime::{Shutdown, ShutdownGuard};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::state::{Condition, Phase};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_daemon::flags::RunConfig;
 use etcd_sync_pair::cluster::space::PROMOTION_RESERVE_PERCENT;
+use etcd_sync_pair::compare::exact::KnownEqual;
 use etcd_sync_pair::compare::timed::compare;
 use etcd_sync_pair::record::links::is_streaming;
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -19,7 +21,7 @@ use tracing::info;
 
 use super::Rejoin;
 use super::flags::RejoinOptions;
-use super::plan::FinalComparison;
+use super::plan::{Baseline, FinalComparison};
 use crate::checks::check_copy;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -128,15 +130,19 @@ impl Rejoin<'_> {
         Ok(holders.filter(|holder| *holder != self.options.holder).collect())
     }
 
-    /// Compares everything, values included, while the synchronizer runs.
+    /// Compares everything, values included, while the synchronizer runs. If few keys have differed, it does not read the
+    /// values again that the last walk has found equal, unless they have changed.
     pub(super) async fn run_final_comparison(&self) -> Result<FinalComparison> {
+        let Rejoin { config, options, pair, encryption, .. } = self;
+        let baseline = self.baseline.take().filter(Baseline::covers_most_keys);
+        let is_equal = baseline.map(|baseline| move |new: &KeyValue, old: &KeyValue| baseline.is_equal(old, new));
+        let known = is_equal.as_ref().map(|is_equal| is_equal as KnownEqual);
         let mut tries = 0;
         loop {
             tries += 1;
-            let error_context = "cannot verify that the standby has all keys";
+            let context = "cannot verify that the standby has all keys";
             let report =
-                compare(&self.pair, &self.config.scope, &self.encryption, true, self.options.timeout, error_context)
-                    .await?;
+                compare(pair, &config.scope, encryption, known.is_none(), known, options.timeout, context).await?;
             let revision = report.at.primary_revision;
             if report.complete() {
                 return Ok(FinalComparison::Complete { revision, compared: report.compared });

@@ -1,55 +1,51 @@
 //! Compares both clusters key by key, to find the values that the old one would lose.
+//!
+//! The first walk reads every value once. A later one lists the keys, and reads only the values that differ or have
+//! changed.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::BTreeSet;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use common_etcd::Error;
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, successor};
-use etcd_sync_core::link::role::Role;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::side::Side;
-use etcd_sync_core::link::waiting::{CLAIMS, VOLUMES, bound_claim, value_waits};
-use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_core::scope::content::{self, CRDS, Kinds};
-use etcd_sync_core::scope::{Decision, Scope};
-use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
-use etcd_sync_model::saved::Location;
+use etcd_sync_core::scope::Decision;
+use etcd_sync_core::scope::content::{self, CRDS};
+use etcd_sync_core::walk::{Joined, WalkOptions, join};
 use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::cluster::space::growth_by;
-use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::dependents::{Dependents, Removal};
-use etcd_sync_pair::record::ledgers::{filtered_owners, local_keys, waiting_values};
-use futures_util::TryStreamExt;
+use etcd_sync_pair::record::ledgers::waiting_keys;
+use futures_util::{StreamExt, TryStreamExt};
 
 use super::Rejoin;
-use super::plan::{
-    ClassifiedKey, Clusters, Differences, Divergence, KeyClass, KeyPair, LocalKeys, Origin, classify_key,
-    may_be_superseded,
-};
-
-/// Keys read from the new primary at once, without values.
-const KEYS_PAGE: i64 = 5_000;
+use super::classifier::Classifier;
+use super::plan::{ClassifiedKey, Clusters, Differences, Divergence, KeyClass, Origin, ReplicatedKeys};
+use crate::switch::journal::Journal;
 
 /// Waiting values read at once.
 const VALUES_PAGE: i64 = 100;
 
-/// The input for classifying keys.
-struct Classifier<'a> {
-    /// The scope as configured, and as the copy will apply it.
-    configured: &'a Scope,
-    scope: Scope,
-    keyring: &'a Keyring,
-    divergence: Divergence,
-    old_kinds: Kinds,
-    new_kinds: Kinds,
-    /// Each cluster's own keys from the time it was the standby. The old cluster keeps them only in a discard.
-    old_local: LocalKeys,
-    new_local: LocalKeys,
-    /// The objects that waited in the new cluster at its promotion. It had them then, although they were not live.
-    waited: HashMap<Bytes, KeyValue>,
-    /// Superseded values are dropped, because etcd would keep offering them. A file gets every value.
-    drops_superseded: bool,
+/// The size at which values that were read by their keys are classified.
+const PAGE_BYTES_MAX: usize = 2 << 20;
+
+/// One key on the old and on the new cluster.
+type Versions = (Option<KeyValue>, Option<KeyValue>);
+
+/// The state of one walk.
+struct Comparison<'a> {
+    rejoin: &'a Rejoin<'a>,
+    classifier: Classifier<'a>,
+    replicated: Option<ReplicatedKeys>,
+    /// The keys that are read at the end: CRDs whose owners' kinds are not known yet, and objects that will be activated.
+    postponed: BTreeSet<Bytes>,
+    has_all_kinds: bool,
+    removal: Removal,
+    differences: Differences,
+    each: &'a mut dyn FnMut(&ClassifiedKey) -> Result<()>,
 }
 
 impl Rejoin<'_> {
@@ -60,220 +56,214 @@ impl Rejoin<'_> {
         divergence: Divergence,
         mut observe: impl FnMut(&ClassifiedKey),
     ) -> Result<Differences> {
-        let compare = async {
-            let mut activated = Vec::new();
-            // A promotion that is part of the plan activates the waiting objects before anything is saved or copied.
-            if clusters.new.record.role() == Role::Standby {
-                activated = waiting_values(&self.pair.primary, &self.pair.keys).await?;
-                self.encryption.unwrap_keys(&activated).await;
-            }
-            let each = |one: &ClassifiedKey| {
-                observe(one);
-                Ok(())
-            };
-            self.walk(clusters, divergence, activated, each).await
+        let each = |one: &ClassifiedKey| {
+            observe(one);
+            Ok(())
         };
-        Box::pin(compare).await.context("the clusters cannot be compared")
+        Box::pin(self.walk(clusters, divergence, each)).await.context("the clusters cannot be compared")
     }
 
-    /// Passes the classified keys of both clusters to `each`, and counts them. `activated` are values that the new cluster
-    /// will have, unless it has their keys already.
+    /// Passes the classified keys of both clusters to `each`, and counts them. After the first walk, equal keys have no values.
     pub(super) async fn walk(
         &self,
         clusters: &Clusters,
         divergence: Divergence,
-        activated: Vec<KeyValue>,
         mut each: impl FnMut(&ClassifiedKey) -> Result<()>,
     ) -> Result<Differences> {
+        let Rejoin { pair, encryption, .. } = self;
         let scope = &self.config.scope;
         let promoted = if self.terms.is_discard() { &clusters.old } else { &clusters.new };
         let (promotion, _) = promoted.promotion.clone().context("the record of the promotion is missing")?;
-        let classifier = Box::pin(self.load_classifier(clusters, divergence)).await?;
-        let replicated = if classifier.drops_superseded { self.replicated_keys(&promotion).await? } else { None };
-        let mut differences = Differences::new(divergence, promotion, self.standby_revision().await?);
-        let mut count = |one: &ClassifiedKey| {
-            differences.add(one, growth_by(one.value_to_save()));
-            each(one)
+        let earlier = self.baseline.take();
+        // A promotion that is part of the plan activates the waiting objects before anything is saved or copied.
+        let will_activate = earlier.is_none() && clusters.new.record.role() == Role::Standby;
+        let mut classifier = Box::pin(self.load_classifier(clusters, divergence, earlier)).await?;
+        let keys_only = classifier.baseline.covers_most_keys();
+        classifier.baseline.unknown = 0;
+        let mut comparison = Comparison {
+            rejoin: self,
+            replicated: if classifier.drops_superseded { self.replicated_keys(&promotion).await? } else { None },
+            classifier,
+            postponed: BTreeSet::new(),
+            has_all_kinds: false,
+            removal: Removal::default(),
+            differences: Differences::new(divergence, promotion, self.standby_revision().await?),
+            each: &mut each,
         };
-        let mut activated = BTreeMap::from_iter(activated.into_iter().map(|kv| (kv.key.clone(), kv)));
-        let mut removal = Removal::default();
-        self.pages(&scope.scanned_ranges(), async |mut chunk| {
-            chunk.lead.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
-            chunk.follow.retain(|kv| scope.decide_kv(kv) == Decision::InScope);
-            chunk.follow.iter().for_each(|kv| drop(activated.remove(&kv.key)));
-            let mut page = Vec::from_iter(join(chunk).map(|joined| match joined {
-                Joined::Both(old, new) => classifier.classify(Some(old), Some(new)),
-                Joined::Follow(new) => classifier.classify(None, Some(new)),
-                Joined::Lead(old) => {
-                    let new = activated.remove(&old.key);
-                    classifier.classify(Some(old), new)
-                }
-            }));
-            self.prove_superseded(&mut page, divergence, replicated.as_ref()).await?;
-            if !self.terms.is_discard() {
-                self.find_origins(&mut page, &classifier).await?;
-            }
-            page.iter().for_each(|one| add_removal(one, &mut removal));
-            page.iter().try_for_each(&mut count)
-        })
-        .await?;
-        activated.into_values().try_for_each(|new| count(&classifier.classify(None, Some(new))))?;
-        // Add the objects that were never activated while this cluster was the primary.
-        let waiting = waiting_values(&self.pair.standby, &self.pair.keys).await?;
-        let keys: Vec<Bytes> = waiting.iter().map(|kv| kv.key.clone()).collect();
-        let mut found = self.pair.primary.get_many(keys, 0);
-        for kv in waiting {
-            if found.try_next().await?.flatten().is_none_or(|new| new.value != kv.value) {
-                count(&ClassifiedKey::only_old(KeyClass::NeverActivated, Origin::Waited, kv))?;
-            }
+        if will_activate {
+            comparison.postponed.extend(waiting_keys(&pair.primary, &pair.keys).await?);
         }
-        let search = Dependents { pair: &self.pair, scope, encryption: &self.encryption };
-        for kv in search.without_copy(&removal).await? {
-            count(&ClassifiedKey::only_old(KeyClass::Dependent, Origin::Unknown, kv))?;
+        let definitions = scope.ranges_below(CRDS);
+        let others = Vec::from_iter(scope.scanned_ranges().iter().flat_map(|range| range.without(&definitions)));
+        Box::pin(comparison.add_ranges(definitions, keys_only)).await?;
+        comparison.has_all_kinds = true;
+        Box::pin(comparison.add_ranges(others, keys_only)).await?;
+        let postponed = Vec::from_iter(std::mem::take(&mut comparison.postponed));
+        Box::pin(comparison.add_keys(postponed, will_activate)).await?;
+        Box::pin(comparison.add_never_activated()).await?;
+        let has_copy = |kv: &KeyValue| comparison.classifier.baseline.has_copy(kv);
+        let dependents = Dependents { pair, scope, encryption }.without_copy_except(&comparison.removal, has_copy);
+        let dependents = Box::pin(dependents).await?;
+        for kv in dependents {
+            comparison.count(&ClassifiedKey::only_old(KeyClass::Dependent, Origin::Unknown, kv))?;
         }
-        Ok(differences)
+        self.baseline.set(Some(comparison.classifier.baseline));
+        Ok(comparison.differences)
     }
 
-    async fn load_classifier(&self, clusters: &Clusters, divergence: Divergence) -> Result<Classifier<'_>> {
-        let Rejoin { config, pair, encryption, .. } = self;
-        let before_rejoin = pair.reversed();
-        let read_platform = |pair| workload_clusters::read_pair(pair, &config.scope, encryption);
-        let mut old_kinds = Kinds::with_platform(read_platform(&before_rejoin).await?);
-        let mut new_kinds = Kinds::with_platform(read_platform(pair).await?);
-        // Each cluster has recorded the other's filtered owners, if it has been its standby.
-        (old_kinds.filtered_owners, new_kinds.filtered_owners) =
-            tokio::try_join!(filtered_owners(&pair.primary, &pair.keys), filtered_owners(&pair.standby, &pair.keys))?;
-        self.pages(&config.scope.ranges_below(CRDS), async |chunk| {
-            let load_crd_kinds = |kvs: &[KeyValue], kinds: &mut Kinds| {
-                let open = kvs.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
-                open.for_each(|plain| kinds.learn(&plain));
-            };
-            load_crd_kinds(&chunk.lead, &mut old_kinds);
-            load_crd_kinds(&chunk.follow, &mut new_kinds);
-            Ok(())
-        })
-        .await?;
-        let ledger = local_keys(&pair.primary, &pair.keys).await?;
-        let (old_local, new_local) = if self.terms.is_discard() {
-            (LocalKeys::of(&clusters.old, local_keys(&pair.standby, &pair.keys).await?), LocalKeys::listed(ledger))
-        } else {
-            (LocalKeys::listed(HashSet::new()), LocalKeys::of(&clusters.new, ledger))
-        };
-        Ok(Classifier {
-            configured: &config.scope,
-            scope: clusters.rules.apply(&config.scope),
-            keyring: &encryption.keyring,
-            divergence,
-            drops_superseded: divergence.is_known() && self.backup().location() == Location::Etcd,
-            old_kinds,
-            new_kinds,
-            old_local,
-            new_local,
-            waited: if self.terms.is_discard() { HashMap::new() } else { self.read_waited(divergence).await? },
-        })
-    }
-
-    /// Reads the new primary's waiting objects at the revision of its promotion. Finds none if that revision is gone.
-    async fn read_waited(&self, divergence: Divergence) -> Result<HashMap<Bytes, KeyValue>> {
-        let prefix = &self.pair.keys.waiting_prefix;
-        let entries = Scan::values(&self.pair.primary, [KeyRange::prefix(prefix)], VALUES_PAGE);
-        match entries.at(divergence.promoted.get()).map(|kv| (kv.key.slice(prefix.len()..), kv)).await {
-            Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => Ok(HashMap::new()),
-            waited => Ok(waited?),
+    /// The keys that the promoting run proved replicated. `None` if it proved nothing, or its journal entry is gone.
+    async fn replicated_keys(&self, promotion: &Promotion) -> Result<Option<ReplicatedKeys>> {
+        // A restored cluster may lack values that it had at the promotion.
+        if self.options.accept_other_history {
+            return Ok(None);
         }
+        let promoted = self.pair.etcd(self.terms.original_primary.other());
+        let runs = Journal::all(promoted, &self.pair.keys).await?;
+        let run = runs.iter().find(|run| run.id == promotion.run);
+        Ok(run.filter(|run| run.account.is_some()).and_then(|run| ReplicatedKeys::of(&run.account())))
     }
+}
 
+impl Comparison<'_> {
     /// Reads both clusters in lockstep at their latest revisions. The old primary is the lead side of each chunk.
-    async fn pages(&self, ranges: &[KeyRange], mut each: impl AsyncFnMut(Chunk) -> Result<()>) -> Result<()> {
-        let mut walk = Walk::new(ranges, WalkOptions { prefetch: true, ..WalkOptions::new(Side::Standby) });
-        let mut chunks = self.pair.chunks(&mut walk);
+    async fn add_ranges(&mut self, ranges: Vec<KeyRange>, keys_only: bool) -> Result<()> {
+        let Rejoin { config, pair, encryption, .. } = self.rejoin;
+        let mut chunks = pair.walk(ranges, WalkOptions { keys_only, ..WalkOptions::new(Side::Standby) });
         while let Some(chunk) = chunks.next().await? {
-            self.encryption.unwrap_keys(&chunk.lead).await;
-            self.encryption.unwrap_keys(&chunk.follow).await;
-            each(chunk).await?;
+            encryption.unwrap_keys(&chunk.lead).await;
+            encryption.unwrap_keys(&chunk.follow).await;
+            let page = join(chunk).map(|joined| match joined {
+                Joined::Both(old, new) => (Some(old), Some(new)),
+                Joined::Lead(old) => (Some(old), None),
+                Joined::Follow(new) => (None, Some(new)),
+            });
+            if !keys_only {
+                self.add_values(page.collect()).await?;
+                continue;
+            }
+            let mut unknown = Vec::new();
+            for (old, new) in page {
+                let Classifier { baseline, divergence, .. } = &self.classifier;
+                match old.as_ref().zip(new.as_ref()).and_then(|(old, new)| baseline.unchanged(old, new, divergence)) {
+                    Some(one) => self.count(&one)?,
+                    None => unknown.extend(old.or(new).map(|kv| kv.key).filter(|key| config.scope.in_scope(key))),
+                }
+            }
+            self.add_keys(unknown, false).await?;
         }
         Ok(())
     }
 
-    /// Determines why only the old primary has a key, by reading the new primary at the revision of its promotion.
-    async fn find_origins(&self, page: &mut [ClassifiedKey], classifier: &Classifier<'_>) -> Result<()> {
-        let Classifier { divergence, waited, .. } = classifier;
-        let only_old = page.iter_mut().filter(|one| one.class == KeyClass::OnlyOld);
-        let mut origins = BTreeMap::from_iter(only_old.map(|one| (&one.key, &mut one.origin)));
-        let Some((first, last)) = origins.keys().next().zip(origins.keys().next_back()) else { return Ok(()) };
-        let range = KeyRange { start: Bytes::clone(first), end: successor(last) };
-        let keys = Scan::keys(&self.pair.primary, [range], KEYS_PAGE).at(divergence.promoted.get());
-        let found: HashSet<&Bytes> = match keys.filter_map(|kv| Some(*origins.get_key_value(&kv.key)?.0)).await {
-            Err(Error::Compacted { .. }) => return Ok(()),
-            found => found?,
-        };
-        for (key, origin) in &mut origins {
-            **origin =
-                if found.contains(key) || waited.contains_key(*key) { Origin::DeletedThere } else { Origin::Missed };
+    /// Reads these keys on both clusters. With `will_activate`, a waiting value stands for one that the new cluster lacks.
+    async fn add_keys(&mut self, keys: Vec<Bytes>, will_activate: bool) -> Result<()> {
+        let Rejoin { pair, encryption, .. } = self.rejoin;
+        let entries = keys.iter().filter(|_| will_activate).map(|key| pair.keys.waiting_entry(key));
+        let mut waiting = pair.primary.get_many(entries, 0).fuse();
+        let mut old = pair.standby.get_many(keys.clone(), 0);
+        let mut new = pair.primary.get_many(keys.clone(), 0);
+        let mut page = Vec::new();
+        let mut bytes = 0;
+        for key in keys {
+            let (old, new, waiting) = tokio::try_join!(old.try_next(), new.try_next(), waiting.try_next())?;
+            let versions = (old.flatten(), new.flatten().or(waiting.flatten().map(|entry| KeyValue { key, ..entry })));
+            for kv in versions.0.iter().chain(&versions.1) {
+                encryption.unwrap_keys(std::slice::from_ref(kv)).await;
+                bytes += kv.key.len() + kv.value.len();
+            }
+            page.push(versions);
+            if bytes >= PAGE_BYTES_MAX {
+                self.add_values(std::mem::take(&mut page)).await?;
+                bytes = 0;
+            }
+        }
+        self.add_values(page).await
+    }
+
+    async fn add_values(&mut self, values: Vec<Versions>) -> Result<()> {
+        let Rejoin { config, encryption, .. } = self.rejoin;
+        let keyring = &encryption.keyring;
+        let has_owner = |kv: &KeyValue| content::header(keyring, kv).is_some_and(|header| !header.owners.is_empty());
+        let is_in_scope = |kv: &KeyValue| config.scope.decide_kv(kv) == Decision::InScope;
+        let mut page = Vec::new();
+        for (old, new) in values {
+            let Some(key) = old.as_ref().or(new.as_ref()).map(|kv| kv.key.clone()) else { continue };
+            if !self.has_all_kinds {
+                self.classifier.baseline.learn_kinds(keyring, old.as_ref(), new.as_ref());
+                self.postponed.extend(old.iter().chain(&new).any(has_owner).then(|| Bytes::copy_from_slice(&key)));
+            }
+            let (old, new) = (old.filter(is_in_scope), new.filter(is_in_scope));
+            if (old.is_some() || new.is_some()) && !self.postponed.contains(&key) {
+                let new_revision = new.as_ref().map(|kv| kv.mod_revision);
+                let one = self.classifier.classify(old, new);
+                self.classifier.baseline.record(&one, new_revision);
+                page.push(one);
+            }
+        }
+        self.read_past(&mut page).await?;
+        page.iter().try_for_each(|one| self.count(one))
+    }
+
+    /// Adds the objects that were never activated while the old cluster was the primary.
+    async fn add_never_activated(&mut self) -> Result<()> {
+        let pair = &self.rejoin.pair;
+        let prefix = &pair.keys.waiting_prefix;
+        let mut entries = Scan::values(&pair.standby, [KeyRange::prefix(prefix)], VALUES_PAGE);
+        while let Some(page) = entries.next().await? {
+            let mut found = pair.primary.get_many(page.kvs.iter().map(|entry| entry.key.slice(prefix.len()..)), 0);
+            for entry in page.kvs {
+                if found.try_next().await?.flatten().is_none_or(|new| new.value != entry.value) {
+                    let kv = KeyValue { key: entry.key.slice(prefix.len()..), ..entry };
+                    self.count(&ClassifiedKey::only_old(KeyClass::NeverActivated, Origin::Waited, kv))?;
+                }
+            }
         }
         Ok(())
     }
-}
 
-impl Classifier<'_> {
-    /// Whether the old primary's object is a bound claim that one of the clusters made for itself, or the volume of such a
-    /// claim. Each cluster has its own replica of the data then. `is_listed` says that the object is a local one.
-    fn has_own_data(&self, old: &KeyValue, new: Option<&KeyValue>, is_listed: bool) -> bool {
-        let keyring = self.keyring;
-        let relative = self.scope.split(&old.key).map_or(&[][..], |(_, relative)| relative);
-        let is_storage = [CLAIMS, VOLUMES].iter().any(|directory| relative.starts_with(directory.as_bytes()));
-        let Some(header) = is_storage.then(|| content::header(keyring, old)).flatten() else { return false };
-        let is_same = new.and_then(|new| content::header(keyring, new)).is_some_and(|new| new.uid == header.uid);
-        let claim = bound_claim(&self.scope, &old.key, &header);
-        !is_same && claim.is_some_and(|claim| is_listed || self.new_local.ledger.contains(&claim))
-    }
-
-    fn classify(&self, old: Option<KeyValue>, new: Option<KeyValue>) -> ClassifiedKey {
-        let new = new.map(|live| {
-            let waited = self.waited.get(&live.key);
-            self.divergence.before_activation(live, waited)
-        });
-        let filtered = |kv: &Option<KeyValue>, kinds: &Kinds| {
-            kv.as_ref().is_some_and(|kv| content::is_filtered(self.configured, kinds, self.keyring, kv))
-        };
-        let is_listed = old.as_ref().is_some_and(|kv| self.old_local.contains(kv));
-        let has_own_data = old.as_ref().is_some_and(|old| self.has_own_data(old, new.as_ref(), is_listed));
-        let is_local = is_listed || has_own_data || filtered(&old, &self.old_kinds);
-        let waits = has_own_data || new.as_ref().is_some_and(|kv| value_waits(&self.scope, self.keyring, kv));
-        let pair = KeyPair {
-            old: old.as_ref(),
-            // Ignore a value that is deferred until promotion, because it does not replace a local object.
-            new: new.as_ref().filter(|_| !(is_local && waits)),
-            old_filtered: is_local,
-            new_filtered: filtered(&new, &self.new_kinds),
-            new_is_local: new.as_ref().is_some_and(|kv| self.new_local.contains(kv)),
-        };
-        let class = classify_key(pair, &self.divergence);
-        let (key, revision) =
-            old.as_ref().or(new.as_ref()).map_or_else(Default::default, |kv| (kv.key.clone(), kv.mod_revision));
-        let new_revision = new.as_ref().map(|kv| PrimaryRevision(kv.mod_revision));
-        ClassifiedKey {
-            class,
-            key,
-            revision,
-            new_revision,
-            origin: Origin::Unknown,
-            is_superseded: self.drops_superseded
-                && !is_local
-                && may_be_superseded(class, new_revision, &self.divergence),
-            copy_growth: growth_by(new.as_ref().filter(|_| class.is_copied())),
-            is_hidden: waits && old.is_some() && !is_local,
-            old,
+    /// Reads the new primary at the point of divergence. That shows why only the old primary has a key, and leaves
+    /// `is_superseded` set only for the values that the new one had. After a compaction, `replicated` is the proof.
+    async fn read_past(&self, page: &mut [ClassifiedKey]) -> Result<()> {
+        let Classifier { divergence, baseline, .. } = &self.classifier;
+        let needs_origin = |one: &ClassifiedKey| one.class == KeyClass::OnlyOld && !self.rejoin.terms.is_discard();
+        let wanted = Vec::from_iter(page.iter_mut().filter(|one| one.is_superseded || needs_origin(one)));
+        let revision = divergence.promoted.get();
+        let reads = wanted.iter().map(|one| ReadRange::single(one.key.clone(), !one.is_superseded, revision));
+        let mut found = self.rejoin.pair.primary.read_many(reads.collect());
+        let mut failure = None;
+        for one in wanted {
+            let past = if let Some(error) = failure.take() { Err(error) } else { found.try_next().await };
+            match past.map(|page| page.and_then(|mut page| page.kvs.pop())) {
+                Ok(live) => {
+                    let waited = baseline.waited.get(&one.key);
+                    one.is_superseded &= one.old.as_ref().is_some_and(|KeyValue { value, .. }| {
+                        live.as_ref().is_some_and(|kv| kv.value == *value)
+                            || waited.is_some_and(|it| it.has_value(value))
+                    });
+                    if needs_origin(one) {
+                        one.origin =
+                            if live.is_some() || waited.is_some() { Origin::DeletedThere } else { Origin::Missed };
+                    }
+                }
+                Err(error @ (Error::Compacted { .. } | Error::FutureRevision { .. })) => {
+                    let replicated = self.replicated.as_ref().filter(|_| matches!(error, Error::Compacted { .. }));
+                    one.is_superseded &= replicated.is_some_and(|replicated| replicated.contains(&one.key));
+                    failure = Some(error);
+                }
+                Err(error) => return Err(error.into()),
+            }
         }
+        Ok(())
     }
-}
 
-/// Adds the key if the old primary's object disappears, or may do so.
-fn add_removal(one: &ClassifiedKey, removal: &mut Removal) {
-    let key = || Bytes::copy_from_slice(&one.key);
-    if one.is_hidden || (one.class.is_lost() && !one.class.is_copied()) {
-        removal.removed.insert(key());
-    } else if one.class.is_lost() {
-        removal.replaced.insert(key());
+    /// Counts a key, and notes if the old primary's object disappears or may do so.
+    fn count(&mut self, one: &ClassifiedKey) -> Result<()> {
+        let is_lost = one.class.is_lost() && !matches!(one.class, KeyClass::NeverActivated | KeyClass::Dependent);
+        if one.is_hidden || (is_lost && !one.class.is_copied()) {
+            self.removal.removed.insert(Bytes::copy_from_slice(&one.key));
+        } else if is_lost {
+            self.removal.replaced.insert(Bytes::copy_from_slice(&one.key));
+        }
+        self.differences.add(one, growth_by(one.value_to_save()));
+        (self.each)(one)
     }
 }

@@ -5,6 +5,7 @@
 //! which is copied. In `etcd-sync rejoin`, the new cluster is the promoted one. In `etcd-sync discard`, the old one is.
 
 mod attempt;
+mod classifier;
 mod converge;
 mod decide;
 mod differences;
@@ -14,7 +15,8 @@ pub mod plan;
 mod read;
 mod report;
 mod role;
-mod superseded;
+
+use std::cell::Cell;
 
 use anyhow::{Context, Result};
 use common_kms::Encryption;
@@ -25,7 +27,7 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_pair::pair::Pair;
 
 use self::flags::RejoinOptions;
-use self::plan::Terms;
+use self::plan::{Baseline, Terms};
 use crate::saved::backup::Backup;
 use crate::switch::Executor;
 
@@ -43,13 +45,16 @@ pub struct Rejoin<'a> {
     terms: Terms,
     /// When the command was called.
     started_ms: UnixMs,
+    /// The result of the last walk over both clusters.
+    baseline: Cell<Option<Baseline>>,
 }
 
 impl<'a> Rejoin<'a> {
     /// Creates the clients without sending a request.
     pub fn new(terms: Terms, config: &'a Config, options: &'a RejoinOptions) -> Result<Self> {
-        let started_ms = now_ms();
-        Ok(Rejoin { config, options, pair: Pair::new(config)?, encryption: config.encryption()?, terms, started_ms })
+        let pair = Pair::new(config)?;
+        let encryption = config.encryption()?;
+        Ok(Rejoin { config, options, pair, encryption, terms, started_ms: now_ms(), baseline: Cell::new(None) })
     }
 
     fn executor(&self) -> Executor<'_> {

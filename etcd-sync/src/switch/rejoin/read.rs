@@ -4,14 +4,17 @@ use anyhow::{Context, Result};
 use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
 use etcd_sync_config::{Config, Connection};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::history::{HistoryComparison, compare_with_record, unchanged_keys};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::StateKeys;
+use etcd_sync_core::scope::Decision;
+use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_model::findings::refusal;
 use etcd_sync_model::journal::{Run, Step};
 use etcd_sync_model::saved::Location;
-use etcd_sync_pair::cluster::read::link_names;
+use etcd_sync_pair::cluster::read::{Scan, link_names};
 use etcd_sync_pair::cluster::space::SpaceBudget;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::Clients;
@@ -28,6 +31,9 @@ use crate::switch::journal::Journal;
 use crate::switch::lock::RunLock;
 use crate::switch::plan::SwitchRefusal;
 use crate::switch::role::ending_pods;
+
+/// Values in the first page of the search for a key to synchronize. One usually suffices.
+const PAGE: i64 = 4;
 
 /// Reads the old and the new cluster.
 pub async fn read_clusters(config: &Config, pair: &Pair) -> Result<[Cluster; 2]> {
@@ -60,7 +66,11 @@ impl Rejoin<'_> {
     pub async fn read_state(&self, [old, new]: [Cluster; 2]) -> Result<(PairState, PreparedRun)> {
         let Rejoin { config, pair: Pair { standby, keys, .. }, terms, .. } = self;
         let (promoted, original) = if terms.is_discard() { (&old, &new) } else { (&new, &old) };
-        let history = Box::pin(read_history(self.pair.etcd(terms.original_primary), original, promoted)).await;
+        let (history, open, runs) = tokio::join!(
+            Box::pin(read_history(self.pair.etcd(terms.original_primary), original, promoted)),
+            Box::pin(Journal::open(standby, keys, self.options.journal_folder.as_deref())),
+            Box::pin(all_runs(standby)),
+        );
         let history = history.with_context(|| format!("{} cannot be read", original.label()))?;
         let checkpoint = promoted.checkpoint.as_ref();
         let same_scope = checkpoint.is_none_or(|checkpoint| config.accepts_scope(&checkpoint.scope));
@@ -68,7 +78,7 @@ impl Rejoin<'_> {
             Some(own) if old.role == Role::Standby => own.pods.clone(),
             _ => PodRules::of_new_standby(&config.scope, checkpoint),
         };
-        let mut open = Journal::open(standby, keys, self.options.journal_folder.as_deref()).await?;
+        let mut open = open?;
         let mut other_run = None;
         if let Some(journal) = open.take_if(|journal| journal.run().command != terms.command) {
             let Run { id, command, .. } = journal.run().clone();
@@ -84,7 +94,7 @@ impl Rejoin<'_> {
             run: prepared.run.clone(),
             is_resumed,
             other_run,
-            runs: all_runs(standby).await?,
+            runs: runs?,
             is_dry_run: self.options.confirm.dry_run,
             preflight: None,
             changes: None,
@@ -98,6 +108,16 @@ impl Rejoin<'_> {
         Box::pin(self.read_state(clusters.map(Cluster::with_unrecorded_promotion))).await
     }
 
+    /// Whether a cluster has anything to synchronize. A new control plane has keys, but they are filtered.
+    pub async fn has_data(&self, etcd: &Etcd) -> Result<bool> {
+        let Rejoin { config: Config { scope, .. }, encryption, .. } = self;
+        let kinds = Kinds::default();
+        let is_data = |kv: &KeyValue| {
+            scope.decide_kv(kv) == Decision::InScope && !content::is_filtered(scope, &kinds, &encryption.keyring, kv)
+        };
+        Ok(Scan::objects(etcd, encryption, scope.scanned_ranges(), PAGE).any(is_data).await?)
+    }
+
     /// Returns the preflight failure that would pause the copy, so that it is reported before the role changes.
     pub async fn read_preflight(&self) -> Result<Option<String>> {
         let clients = Clients::new(self.config, &self.pair, &self.encryption, false);
@@ -105,17 +125,24 @@ impl Rejoin<'_> {
         Ok(refusal(&report.context("the preflight is incomplete")?.findings))
     }
 
-    /// Reads the consequences of removing the `differences`.
-    pub async fn read_changes(&self, state: &PairState, differences: Differences) -> Result<Changes> {
+    /// Reads the consequences of removing the differences that `compare` finds.
+    pub async fn read_changes(
+        &self,
+        state: &PairState,
+        compare: impl Future<Output = Result<Differences>>,
+    ) -> Result<Changes> {
         let Rejoin { config, pair, encryption, .. } = self;
         let rules = &state.clusters.rules;
+        let operation = self.become_standby(rules);
+        let ending_pods = ending_pods(&config.scope, pair, encryption, rules);
+        let (differences, ending_pods, readers) = tokio::try_join!(compare, ending_pods, operation.readers())?;
         let backup =
             if state.run.last(Step::Save).is_some() { self.backup().with_unused_file() } else { self.backup() };
         let saved_in_etcd = if backup.location() == Location::Etcd { differences.saved_growth } else { 0 };
         let growth = differences.copy_growth + saved_in_etcd;
         Ok(Changes {
-            ending_pods: ending_pods(&config.scope, pair, encryption, rules).await?,
-            readers: self.become_standby(rules).readers().await?,
+            ending_pods,
+            readers,
             saved_space: backup.estimate_space(pair, differences.saved_growth).await?,
             space: Some(SpaceBudget::for_new_standby(&pair.standby).estimate(growth).await),
             unusable_backup: backup.check_terminal().err().map(|refusal| refusal.to_string()),

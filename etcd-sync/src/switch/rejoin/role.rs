@@ -2,17 +2,22 @@
 
 use std::collections::HashSet;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use bytes::Bytes;
-use common_etcd::WriteError;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_standby;
-use etcd_sync_core::link::rejoining::{Rejoining, ledger_changes};
+use etcd_sync_core::link::holds::Change;
+use etcd_sync_core::link::provenance::LOCAL_KEYS_MAX;
+use etcd_sync_core::link::rejoining::{Rejoining, role_unchanged};
 use etcd_sync_core::scope::pods::PodRules;
+use etcd_sync_pair::guards::GuardError;
+use etcd_sync_pair::guards::holds::commit_each;
+use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::local_keys;
 
 use super::Rejoin;
+use crate::switch::retry::with_retries;
 use crate::switch::role::BecomeStandby;
 
 impl Rejoin<'_> {
@@ -22,34 +27,24 @@ impl Rejoin<'_> {
 
     /// Replaces the ledger of local keys with `kept_local_keys`. The ledger has no effect until the role changes.
     pub(super) async fn replace_ledger(&self, role: Option<&KeyValue>, kept_local_keys: &[Bytes]) -> Result<()> {
-        let failed = "the record of local keys cannot be rebuilt";
-        loop {
-            let found = local_keys(&self.pair.standby, &self.pair.keys).await.context(failed)?;
-            let wanted: HashSet<&Bytes> = kept_local_keys.iter().collect();
-            let remove = found.iter().filter(|key| !wanted.contains(key)).map(|key| (key.clone(), false));
-            let add = kept_local_keys.iter().filter(|key| !found.contains(*key)).map(|key| (key.clone(), true));
-            let changes: Vec<(Bytes, bool)> = remove.chain(add).collect();
-            if changes.is_empty() {
-                return Ok(());
-            }
-            let txn = |some: &[(Bytes, bool)]| {
-                let pick =
-                    |added: bool| some.iter().filter(move |change| change.1 == added).map(|change| change.0.clone());
-                ledger_changes(&self.pair.keys, role, pick(false), pick(true))
-            };
-            let mut rest = &changes[..];
-            while !rest.is_empty() {
-                match self.pair.standby.txn_batch(&mut rest, txn).await.1 {
-                    Ok(reply) if !reply.succeeded => {
-                        bail!("another client changed this cluster's role")
-                    }
-                    Ok(_) => {}
-                    // These writes are idempotent, and the outer loop reads the ledger again.
-                    Err(WriteError::Unknown(error)) if error.is_transient() => break,
-                    Err(error) => return Err(anyhow::Error::new(error).context(failed)),
-                }
-            }
-        }
+        let Pair { standby, keys, .. } = &self.pair;
+        let fence = [role_unchanged(keys, role)];
+        let replace = || async {
+            let found = local_keys(standby, keys).await?;
+            let wanted = HashSet::from_iter(kept_local_keys.iter().cloned());
+            let remove = found.difference(&wanted).map(|key| Op::Delete { key: keys.local_entry(key) });
+            let add = wanted.difference(&found).map(|key| Op::Put {
+                key: keys.local_entry(key),
+                value: Bytes::new(),
+                lease: 0,
+            });
+            let change = |op: Op| Change { key: op.key().clone(), compares: Vec::new(), ops: vec![op] };
+            commit_each(standby, &fence, remove.chain(add).map(change).collect()).await?;
+            // A ledger above the limit is read only in part.
+            Ok::<_, GuardError>(found.len() > LOCAL_KEYS_MAX)
+        };
+        while with_retries(replace).await.context("the record of local keys cannot be rebuilt")? {}
+        Ok(())
     }
 
     /// Marks the rejoin record as done.

@@ -33,7 +33,7 @@ pub async fn compare(
         }
         Err(lost) => {
             let method = format!("full comparison, because {}", lost.summary());
-            let report = compare_pair(pair, scope, encryption, true, procedure.timeout, error_context).await;
+            let report = compare_pair(pair, scope, encryption, true, None, procedure.timeout, error_context).await;
             (report.with_context(|| method.clone())?, method)
         }
     };

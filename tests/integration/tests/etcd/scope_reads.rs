@@ -9,6 +9,8 @@ use etcd_sync_harness::link::Link;
 use etcd_sync_harness::load::load;
 use serde_json::{Value, json};
 
+use crate::passive::switches::{FORCED, run};
+
 const DEFINITIONS: usize = 80;
 const DEFINITION_BYTES: usize = 25_000;
 const REPLICAS: usize = 200;
@@ -83,7 +85,7 @@ async fn run_within(link: &Link, command: &str, flags: &[&str], bytes_max: u64) 
     let output = link.run(command, flags).await?;
     let sent = link.primary.sent_bytes().await? - before;
     println!("{command} {flags:?}: the primary sent {sent} bytes");
-    ensure!(matches!(output.code, Some(0 | 1)), "{command}: {output:?}");
+    ensure!(matches!(output.code, Some(0 | 1 | 3)), "{command}: {output:?}");
     ensure!(sent <= bytes_max, "{command} {flags:?}: the primary sent {sent} bytes");
     Ok(output)
 }
@@ -123,5 +125,19 @@ async fn commands_read_only_their_scope_from_the_primary() -> Result<()> {
         let output = run_within(&link, command, &[], VALUES_BYTES_MAX).await?;
         ensure!(output.contains_text("no controller would create these again: shop/alone, shop/api-2"), "{output:?}");
     }
+
+    daemon.terminate(WAIT_TIMEOUT).await?;
+    let failover = run(&link, "failover", None, &FORCED).await?;
+    ensure!(failover.is_complete(), "{failover:?}");
+    let output = run_within(&link, "undo", &["--dry-run"], VALUES_BYTES_MAX / 2).await?;
+    ensure!(output.is_complete(), "{output:?}");
+    // Only the plan and the copy read all values.
+    let folder = tempfile::tempdir()?;
+    let cluster = format!("--cluster={}", link.standby.endpoint(0));
+    let journal = format!("--journal-folder={}", folder.path().display());
+    let file = format!("--save-to={}", folder.path().join("saved").display());
+    let flags = ["--yes", "--stop-discarded-command=true", &cluster, &journal, &file];
+    let output = run_within(&link, "discard", &flags, 2 * VALUES_BYTES_MAX).await?;
+    ensure!(output.is_complete(), "{output:?}");
     Ok(())
 }

@@ -1,12 +1,11 @@
 //! The stored state of a rejoin, which makes the old primary a standby.
 
-use bytes::Bytes;
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::KeyValue;
-use crate::etcd::request::{Compare, Op, Txn};
+use crate::etcd::request::Compare;
 use crate::link::format::{Completeness, Mode};
 use crate::link::own_revisions::OwnRevisions;
 use crate::link::state::{Checkpoint, Phase, StateKeys};
@@ -74,22 +73,6 @@ impl Resync {
             mode: Mode::of(&self.pods),
             pods: self.pods.clone(),
         }
-    }
-}
-
-/// Updates the ledger before the role changes. This is safe because the ledger is used only on a standby.
-pub fn ledger_changes(
-    keys: &StateKeys,
-    role: Option<&KeyValue>,
-    remove: impl Iterator<Item = Bytes>,
-    add: impl Iterator<Item = Bytes>,
-) -> Txn {
-    let removals = remove.map(|key| Op::Delete { key: keys.local_entry(&key) });
-    let additions = add.map(|key| Op::Put { key: keys.local_entry(&key), value: Bytes::new(), lease: 0 });
-    Txn {
-        compares: vec![role_unchanged(keys, role)],
-        success: removals.chain(additions).collect(),
-        failure: vec![Op::Get { key: keys.role.clone() }],
     }
 }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_config::reads::pace::ReadThrottle;
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
@@ -34,12 +35,17 @@ const SUSPECTS_MAX: usize = LISTED_KEYS_MAX;
 /// Maximum number of differing, waiting or filtered keys that an incremental comparison tracks.
 pub const TRACKED_KEYS_MAX: usize = 30_000;
 
+/// Decides, without the values, whether the primary's and the standby's version of a key are known to be equal.
+pub type KnownEqual<'a> = &'a (dyn Fn(&KeyValue, &KeyValue) -> bool + Sync);
+
 pub struct CompareOptions<'a> {
     pub scope: &'a Scope,
     /// The keys that decrypt encrypted values.
     pub encryption: &'a Encryption,
     /// Compare values too.
     pub deep: bool,
+    /// Makes a comparison that is not `deep` compare the values of all other keys.
+    pub known_equal: Option<KnownEqual<'a>>,
     /// The time limit, which the caller enforces. Differences that are unverified shortly before it are only counted.
     pub limit: Duration,
     /// How long to wait for a comparable pair of revisions.
@@ -157,12 +163,13 @@ impl Pair {
 impl ComparisonRun<'_> {
     /// Scans both clusters and verifies the differences. Returns `None` if the comparison must restart.
     async fn compare(&mut self, incremental: &mut IncrementalComparison) -> Result<Option<Comparison>, CheckError> {
-        let CompareOptions { scope, encryption, deep, pace, progress, .. } = *self.options;
+        let CompareOptions { scope, encryption, deep, known_equal, pace, progress, .. } = *self.options;
         let pair = self.pair;
         let mut comparison = Comparison::new(deep);
         let options = WalkOptions { keys_only: !deep, ..WalkOptions::new(Comparison::LEAD) };
         let mut chunks = pair.walk(walked_ranges(scope), options).skip_bulk(scope).with_pace(pace);
         let mut suspects: Vec<SeenSuspect> = Vec::new();
+        let mut may_differ = self.mismatched.clone();
         loop {
             chunks.rebase(self.revisions.primary.get(), self.revisions.standby.get());
             comparison.applied_until(self.revisions.applied);
@@ -172,6 +179,7 @@ impl ComparisonRun<'_> {
                     if deep {
                         self.metadata.learn_kinds(scope, encryption, &chunk.lead);
                     }
+                    may_differ.extend(known_equal.iter().flat_map(|is_equal| unknown_keys(scope, &chunk, *is_equal)));
                     incremental.chunk(scope, &chunk, &self.metadata.waiting);
                     self.add_chunk(&mut comparison, &mut suspects, chunk);
                     let (done, total) = chunks.progress();
@@ -194,7 +202,7 @@ impl ComparisonRun<'_> {
         }
         suspects.sort_by(|a, b| a.0.key.cmp(&b.0.key));
         if !deep {
-            add_suspects(&mut suspects, self.mismatched.clone());
+            add_suspects(&mut suspects, may_differ);
         }
         self.verify_suspects(&comparison, incremental, suspects).await
     }
@@ -332,6 +340,14 @@ impl ComparisonRun<'_> {
         let record = read_snapshot(&self.pair.standby, &self.pair.keys).await?;
         Ok(StandbyRevision(record.checkpoint.mod_revision()) != self.revisions.checkpoint)
     }
+}
+
+/// The primary's keys in scope whose values are not known to be equal.
+fn unknown_keys(scope: &Scope, chunk: &Chunk, is_equal: KnownEqual<'_>) -> Vec<Bytes> {
+    let copy = |kv: &KeyValue| chunk.follow.binary_search_by(|copy| copy.key.cmp(&kv.key)).map(|at| &chunk.follow[at]);
+    let unknown =
+        chunk.lead.iter().filter(|kv| !copy(kv).is_ok_and(|copy| is_equal(kv, copy)) && scope.in_scope(&kv.key));
+    unknown.map(|kv| Bytes::copy_from_slice(&kv.key)).collect()
 }
 
 /// Adds the keys that are not in `suspects` yet, keeps it sorted, and returns how many were added.

@@ -8,7 +8,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_model::compare::check::CheckReport;
 
 use super::check_error::CheckError;
-use super::exact::CompareOptions;
+use super::exact::{CompareOptions, KnownEqual};
 use crate::pair::Pair;
 
 #[derive(Debug, thiserror::Error)]
@@ -25,6 +25,7 @@ pub async fn compare(
     scope: &Scope,
     encryption: &Encryption,
     deep: bool,
+    known_equal: Option<KnownEqual<'_>>,
     timeout: Duration,
     error_context: &'static str,
 ) -> Result<CheckReport, TimedError> {
@@ -32,6 +33,7 @@ pub async fn compare(
         scope,
         encryption,
         deep,
+        known_equal,
         limit: timeout,
         // Give up waiting early, so that the error names the cause instead of the timeout.
         checkpoint_wait: timeout / 2,

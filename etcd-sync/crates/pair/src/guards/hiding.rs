@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, successor};
 use etcd_sync_core::etcd::request::{Compare, Op};
 use etcd_sync_core::link::guards::{Hiding, Readers};
 use etcd_sync_core::link::holds::{Change, name as namespaced_name};
-use etcd_sync_core::link::waiting::{VOLUMES, WaitUntil, kind_of, may_wait_in_directory, value_waits};
+use etcd_sync_core::link::waiting::{VOLUMES, WaitUntil, is_entry_point, kind_of, may_wait_in_directory, value_waits};
 use etcd_sync_core::object::attachment::with_inline_volume;
 use etcd_sync_core::object::object_key::resource_of;
 use etcd_sync_core::scope::Scope;
@@ -18,6 +18,7 @@ use etcd_sync_core::scope::content::{self, CRDS, Kinds};
 use etcd_sync_core::scope::definitions::Definitions;
 use etcd_sync_model::access::{Access, BINDINGS, ROLES};
 use etcd_sync_model::hiding::{HidingFacts, Programs, decide};
+use futures_util::TryStreamExt;
 use futures_util::future::try_join_all;
 use tokio::time::sleep;
 
@@ -26,8 +27,6 @@ use super::{GuardError, Guards, PAGE};
 use crate::cluster::directories::first_keys;
 use crate::cluster::read::{Scan, get_existing, get_objects};
 
-/// Values that are read at once.
-const VALUES_AT_ONCE: usize = 500;
 /// Maximum number of resources that are searched for live copies.
 const RESOURCES_MAX: usize = 10_000;
 /// The time until every API server has closed the watches of a resource whose definition is gone. Each waits a second
@@ -38,9 +37,12 @@ impl Guards<'_> {
     /// The live keys in scope that would wait if they were copies. Unbound claims do not count, because the stream moves
     /// them.
     pub async fn may_wait(&self, scope: &Scope) -> Result<Vec<KeyValue>, Error> {
+        self.may_wait_among(scope, self.of_waiting_kinds(scope).await?).await
+    }
+
+    async fn may_wait_among(&self, scope: &Scope, mut found: Vec<KeyValue>) -> Result<Vec<KeyValue>, Error> {
         let Guards { etcd, encryption, .. } = self;
         let until = |key: &[u8]| kind_of(scope, key).map(|kind| kind.until).filter(|until| *until != WaitUntil::Bound);
-        let mut found = self.of_waiting_kinds(scope).await?;
         found.retain(|kv| scope.in_scope(&kv.key) && until(&kv.key).is_some());
         let by_value = found.extract_if(.., |kv| until(&kv.key) == Some(WaitUntil::BackendRuns)).map(|kv| kv.key);
         let values = get_objects(etcd, encryption, by_value.collect()).await?;
@@ -69,21 +71,20 @@ impl Guards<'_> {
     /// The programs that would miss objects, now or later, if this cluster became a standby. `local` are its own keys.
     pub async fn readers(&self, scope: &Scope, local: &HashSet<Bytes>) -> Result<Readers, Error> {
         let copies = |found: Vec<KeyValue>| found.into_iter().map(|kv| kv.key).filter(|key| !local.contains(key));
-        let (objects, definitions) = tokio::try_join!(self.may_wait(scope), self.served_definitions(scope))?;
-        let hidden = self.unfiltered(scope, copies(objects).collect()).await?;
-        let facts = self.hiding_facts(scope, hidden, copies(definitions).collect()).await?;
-        Ok(decide(scope, HidingFacts { names_all_readers: true, ..facts }).readers)
-    }
-
-    /// Selects the keys whose objects exist and are not filtered by their content.
-    async fn unfiltered(&self, scope: &Scope, keys: Vec<Bytes>) -> Result<Vec<Bytes>, Error> {
-        let mut found = Vec::new();
-        for some in keys.chunks(VALUES_AT_ONCE) {
-            let mut objects = get_objects(self.etcd, self.encryption, some.to_vec()).await?;
-            objects.retain(|kv| !content::is_filtered(scope, &Kinds::default(), &self.encryption.keyring, kv));
-            found.extend(objects.iter().map(|kv| Bytes::copy_from_slice(&kv.key)));
+        let (mut live, definitions) = tokio::try_join!(self.of_waiting_kinds(scope), self.served_definitions(scope))?;
+        // No reader is named for the other built-in resources.
+        let is_custom = |key: &[u8]| scope.object_key(key).is_some_and(|object| object.group.is_some());
+        live.retain(|kv| is_custom(&kv.key) || is_entry_point(scope, &kv.key));
+        let objects = copies(self.may_wait_among(scope, live.clone()).await?);
+        let mut objects = self.etcd.get_many(objects, 0);
+        let mut hidden = Vec::new();
+        while let Some(mut found) = objects.try_next().await? {
+            self.encryption.unwrap_keys(found.as_slice()).await;
+            found.take_if(|kv| content::is_filtered(scope, &Kinds::default(), &self.encryption.keyring, kv));
+            hidden.extend(found.map(|kv| Bytes::copy_from_slice(&kv.key)));
         }
-        Ok(found)
+        let facts = self.hiding_facts(scope, &live, hidden, copies(definitions).collect()).await?;
+        Ok(decide(scope, HidingFacts { names_all_readers: true, ..facts }).readers)
     }
 
     /// Decides what must precede the waiting of the live objects in `hidden`. The CRDs in `served` may wait too.
@@ -91,21 +92,24 @@ impl Guards<'_> {
         if hidden.is_empty() && served.is_empty() {
             return Ok(Hiding::default());
         }
-        Ok(decide(scope, self.hiding_facts(scope, hidden, served).await?))
+        Ok(decide(scope, self.hiding_facts(scope, &self.of_waiting_kinds(scope).await?, hidden, served).await?))
     }
 
-    async fn hiding_facts(&self, scope: &Scope, hidden: Vec<Bytes>, served: Vec<Bytes>) -> Result<HidingFacts, Error> {
+    async fn hiding_facts(
+        &self,
+        scope: &Scope,
+        live: &[KeyValue],
+        hidden: Vec<Bytes>,
+        served: Vec<Bytes>,
+    ) -> Result<HidingFacts, Error> {
         let Guards { etcd, encryption, .. } = self;
         let definition_of = |key: &Bytes| {
             let resource = scope.object_key(key).filter(|object| object.group.is_some())?.resource_name();
             Some(Bytes::from(format!("{}{CRDS}{resource}", scope.split(key)?.0)))
         };
         let definitions = BTreeSet::from_iter(hidden.iter().filter_map(definition_of).chain(served));
-        let (definitions, live, programs) = tokio::try_join!(
-            get_objects(etcd, encryption, Vec::from_iter(definitions)),
-            self.of_waiting_kinds(scope),
-            self.programs(scope),
-        )?;
+        let (definitions, programs) =
+            tokio::try_join!(get_objects(etcd, encryption, Vec::from_iter(definitions)), self.programs(scope))?;
         let with_name = |kv: &KeyValue| {
             let is_copy =
                 scope.in_scope(&kv.key) && !content::is_filtered(scope, &Kinds::default(), &encryption.keyring, kv);

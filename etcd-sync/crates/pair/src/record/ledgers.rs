@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
-use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::commit_log::CommitLog;
 use etcd_sync_core::link::finished::Finished;
@@ -73,8 +73,13 @@ async fn decoded_entries<T>(
 }
 
 pub async fn entries(standby: &Etcd, prefix: &Bytes) -> Result<HashSet<Bytes>, Error> {
+    entries_at(standby, prefix, 0).await
+}
+
+/// The keys below `prefix` at a revision (0: the newest), without that prefix.
+pub async fn entries_at(standby: &Etcd, prefix: &Bytes, revision: Revision) -> Result<HashSet<Bytes>, Error> {
     let mut found = HashSet::new();
-    let mut pages = Scan::keys(standby, [KeyRange::prefix(prefix)], LEDGER_PAGE);
+    let mut pages = Scan::keys(standby, [KeyRange::prefix(prefix)], LEDGER_PAGE).at(revision);
     while found.len() <= LOCAL_KEYS_MAX
         && let Some(page) = pages.next().await?
     {

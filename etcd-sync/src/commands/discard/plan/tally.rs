@@ -44,18 +44,20 @@ impl Tally {
         if let Some(revision) = one.new_revision.filter(|revision| differs && *revision > divergence.promoted) {
             self.kept_writes.add(key, revision.get());
         }
-        let is_live =
-            one.old.is_some() && !matches!(class, KeyClass::KeptLocal | KeyClass::NeverActivated | KeyClass::Dependent);
-        // Leave claims and webhooks to the copy, because their values decide whether they wait.
-        if is_live
-            && kind_of(&self.scope, key)
-                .is_some_and(|kind| matches!(kind.until, WaitUntil::Promotion | WaitUntil::Deferred))
-        {
+        if self.must_wait(one) {
             self.objects_to_defer += 1;
             if self.to_wait.len() < WAITING_KEYS_MAX {
                 self.to_wait.push(Bytes::copy_from_slice(key));
             }
         }
+    }
+
+    /// Whether the discard moves a live object. Claims and webhooks are left to the copy, because their values decide.
+    pub fn must_wait(&self, ClassifiedKey { class, key, old, .. }: &ClassifiedKey) -> bool {
+        let until = kind_of(&self.scope, key).map(|kind| kind.until);
+        old.is_some()
+            && !matches!(class, KeyClass::KeptLocal | KeyClass::NeverActivated | KeyClass::Dependent)
+            && matches!(until, Some(WaitUntil::Promotion | WaitUntil::Deferred))
     }
 }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::saved::Reason;
+use etcd_sync_core::link::waiting::Entry;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::Serialize;
 
@@ -31,12 +32,12 @@ impl Divergence {
 
     /// Gives the new primary's `live` value the revisions of the entry in which it `waited` at the promotion. The
     /// activation wrote it later, but that is no change.
-    pub fn before_activation(&self, live: KeyValue, waited: Option<&KeyValue>) -> KeyValue {
+    pub fn before_activation(&self, live: KeyValue, waited: Option<&Entry>) -> KeyValue {
         let Some(waited) = waited.filter(|_| PrimaryRevision(live.create_revision) > self.promoted) else {
             return live;
         };
-        let mod_revision = if live.value == waited.value { waited.mod_revision } else { live.mod_revision };
-        KeyValue { create_revision: waited.create_revision, mod_revision, ..live }
+        let mod_revision = if waited.has_value(&live.value) { waited.changed.get() } else { live.mod_revision };
+        KeyValue { create_revision: waited.created.get(), mod_revision, ..live }
     }
 }
 

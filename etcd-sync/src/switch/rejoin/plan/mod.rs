@@ -1,5 +1,6 @@
 //! The pure rules of a rejoin or a discard: where it starts, what it changes, and how it has ended.
 
+mod baseline;
 mod classify;
 mod clusters;
 mod differences;
@@ -10,6 +11,7 @@ mod reversal;
 mod superseded;
 mod terms;
 
+pub use self::baseline::Baseline;
 pub use self::classify::{Change, ClassifiedKey, Divergence, KeyClass, KeyPair, Origin, classify_key};
 pub use self::clusters::{Cluster, Clusters, History, StartingPoint};
 pub use self::differences::{Differences, KeysJson, ListedKey, Note, TotalsJson, planned_steps};

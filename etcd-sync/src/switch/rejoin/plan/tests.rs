@@ -10,6 +10,7 @@ use etcd_sync_core::link::history::{HistoryComparison, KeyConflict, Witness};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::journal::{Command, Details, Run, StepStatus};
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -272,8 +273,10 @@ fn keys_are_classified_by_value_and_revision() {
 
 #[test]
 fn activation_is_no_write_of_the_new_primary() {
+    let mut waited = Waiting::default();
+    waited.insert(b"key", &kv("a", 20, 30));
     let class = |old: Option<KeyValue>, live| {
-        let new = DIVERGENCE.before_activation(live, Some(&kv("a", 20, 30)));
+        let new = DIVERGENCE.before_activation(live, waited.get(b"key"));
         let pair = KeyPair {
             old: old.as_ref(),
             new: Some(&new),
@@ -287,6 +290,22 @@ fn activation_is_no_write_of_the_new_primary() {
     assert_eq!(class(None, kv("a", 52, 52)), KeyClass::DeletedHere);
     assert_eq!(class(Some(kv("b", 5, 101)), kv("a", 52, 52)), changed(false));
     assert_eq!(class(Some(kv("b", 5, 101)), kv("c", 52, 60)), changed(true));
+}
+
+#[test]
+fn equal_key_is_read_again_if_either_revision_differs() {
+    let mut baseline = Baseline::new(Default::default(), Default::default(), Waiting::default());
+    let old = kv("a", 5, 90);
+    let found = |class| ClassifiedKey { class, old: Some(old.clone()), is_hidden: true, ..ClassifiedKey::default() };
+    baseline.record(&found(KeyClass::Same { later: false }), Some(20));
+    let is_hidden =
+        |old, new| baseline.unchanged(&kv("", 5, old), &kv("", 5, new), &DIVERGENCE).map(|one| one.is_hidden);
+    assert_eq!(is_hidden(90, 20), Some(true));
+    // A restore makes revisions decrease.
+    assert_eq!([is_hidden(91, 20), is_hidden(89, 20), is_hidden(90, 21), is_hidden(90, 19)], [None; 4]);
+    assert!(baseline.has_copy(&old));
+    baseline.record(&found(KeyClass::OnlyOld), None);
+    assert!(!baseline.has_copy(&old));
 }
 
 #[test]
