@@ -86,7 +86,7 @@ impl Daemon {
     ) -> Result<Vec<KeyValue>, NotApproved> {
         let pair = self.pair();
         let mut scan = LossScan::begin(&pair, &self.scope, &self.encryption, record, Some(checkpoint), request).await?;
-        scan.set_replaced(Replaced::Recreated(checkpoint.applied()));
+        scan.classifier.replaced = Replaced::Recreated(checkpoint.applied());
         let mut values = Vec::new();
         let mut bytes = 0;
         let collect = |kv: &KeyValue, loss: Loss| {
@@ -106,7 +106,7 @@ impl Daemon {
                 Err(NotApproved::Unsaved)
             }
         };
-        scan.losses(collect).await?;
+        scan.all_losses(collect).await?;
         Ok(values)
     }
 }

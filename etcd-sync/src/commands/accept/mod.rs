@@ -157,11 +157,11 @@ impl<'a> Operation for Accept<'a> {
         report: &mut AcceptReport,
     ) -> Result<CommandOutcome> {
         let PendingRequest { scan, mut plan, mark, dependents, .. } = pending.context("no approval is pending")?;
-        if let Some(scan) = scan.as_ref().filter(|_| plan.count() > 0) {
-            self.save(scan, &plan, &dependents, &mut report.result).await?;
-        }
         plan.now_ms = now_ms();
         let approval = plan.approval(mark, record.approval.known().as_ref(), &self.options.by);
+        if let Some(scan) = scan.filter(|_| plan.count() > 0) {
+            self.save(scan, &plan, &approval, &dependents, &mut report.result).await?;
+        }
         self.store_approval(&record, &plan.request, &approval).await?;
         report.result.given = true;
         report.result.next = Some(self.wait_until_used(&approval, &plan.request).await);
@@ -190,34 +190,43 @@ impl<'a> Accept<'a> {
             return Ok(Some(PendingRequest { plan, primary, mark, scan: None, dependents: Vec::new(), space: None }));
         }
         let encryption = self.encryption.get_or_try_init(async || self.config.encryption()).await?;
-        let scan = LossScan::begin(self.pair, scope, encryption, record, checkpoint.as_ref(), &request).await?;
+        let mut scan = LossScan::begin(self.pair, scope, encryption, record, checkpoint.as_ref(), &request).await?;
         plan.compared = true;
         let mut saved_growth = 0;
         let mut removal = Removal::default();
-        scan.losses::<anyhow::Error>(|standby, loss| {
+        let count = |standby: &KeyValue, loss: Loss| {
             let keys = if loss == Loss::Replaced { &mut removal.replaced } else { &mut removal.removed };
             keys.insert(Bytes::copy_from_slice(&standby.key));
             saved_growth += growth_by([standby]);
             plan.add(scope, standby, loss, self.options.limit);
-            Ok(())
-        })
-        .await?;
+            anyhow::Ok(())
+        };
+        match record.streaming().filter(|checkpoint| request.topic == Topic::Brake && checkpoint.primary == primary) {
+            Some(checkpoint) => {
+                let reported = request.losses.iter().flat_map(|losses| losses.groups.keys().cloned());
+                let groups = scan.unapplied_groups(checkpoint.applied()).await?.into_iter().chain(reported);
+                scan.losses_in(groups.collect(), count).await?;
+            }
+            None => scan.all_losses(count).await?,
+        }
         let dependents = Dependents { pair: self.pair, scope, encryption }.without_copy(&removal).await?;
         plan.dependents = dependents::keys(&dependents);
         let space = self.backup.estimate_space(self.pair, saved_growth + growth_by(&dependents)).await?;
         Ok(Some(PendingRequest { plan, primary, mark, scan: Some(scan), dependents, space }))
     }
 
-    /// Saves the current value of every affected key, and the `dependents`.
+    /// Saves the current value of every affected key that the approval covers, and the `dependents`.
     async fn save(
         &self,
-        scan: &LossScan<'_>,
+        mut scan: LossScan<'_>,
         plan: &AcceptPlan,
+        approval: &Approval,
         dependents: &[KeyValue],
         result: &mut AcceptResult,
     ) -> Result<()> {
         let mut file = self.backup.begin_for(&self.pair.standby, plan.count() + dependents.len() as u64).await?;
-        let scanned = scan.losses(|standby, _| file.add(standby, Reason::Approved)).await;
+        let groups = approval.groups.iter().cloned().collect();
+        let scanned = scan.losses_in(groups, |standby, _| file.add(standby, Reason::Approved)).await;
         scanned.context("cannot save the values, so nothing was approved")?;
         dependents.iter().try_for_each(|kv| file.add(kv, Reason::Dependent))?;
         result.saved = file.keys();

@@ -90,6 +90,15 @@ async fn accept(link: &Link, request: &ApprovalRequest) -> Result<()> {
     Ok(())
 }
 
+/// Approves with the command, and returns the number of values that it has saved.
+async fn run_accept(link: &Link) -> Result<u64> {
+    let folder = tempfile::tempdir()?;
+    let backup = format!("--backup={}", folder.path().join("saved").display());
+    let output = link.run("accept", &["--yes", "-o=json", &backup]).await?;
+    ensure!(output.code == Some(0), "{output:?}");
+    serde_json::from_str::<serde_json::Value>(&output.stdout)?["result"]["saved"].as_u64().context("no number")
+}
+
 async fn await_resumed(link: &Link) -> Result<()> {
     link.await_equal(WAIT_TIMEOUT).await?;
     assert!(link.standby.get(&link.keys.approval_request).await?.is_none(), "the request remains after its approval");
@@ -118,9 +127,11 @@ async fn prefix_deletion_of_a_resource_waits_for_approval() -> Result<()> {
     link.expire_leader().await?;
     link.primary.compact(link.primary.revision().await?).await?;
     let daemon = link.daemon(&[])?;
-    let request = await_brake(&link, &daemon, evidence).await?;
+    await_brake(&link, &daemon, evidence).await?;
     assert_eq!(count(&link, "/registry/deployments/").await?, 30);
-    accept(&link, &request).await?;
+    // The command also finds a deletion that the synchronizer has not seen.
+    link.primary.delete("/registry/configmaps/a/0000").await?;
+    assert_eq!(run_accept(&link).await?, 31);
     await_resumed(&link).await.with_context(|| daemon.tail())
 }
 
@@ -131,6 +142,9 @@ async fn namespace_deletion_waits_for_approval() -> Result<()> {
     let others = [objects("configmaps", "a", 50), objects("secrets", "a", 50), objects("namespaces", "x", 1)].concat();
     let (link, mut daemon) =
         start_streaming_link(&[vec![namespace.to_owned()], inside.clone(), others].concat()).await?;
+    let unaffected = "x".repeat(1 << 20);
+    link.primary.put("/registry/configmaps/a/large", unaffected.clone()).await?;
+    link.await_equal(WAIT_TIMEOUT).await?;
     mark_for_deletion(&link, namespace).await?;
     let request = await_brake(&link, &daemon, "1501 keys of this standby").await?;
     let losses = request.losses.as_ref().context("what would be lost")?;
@@ -139,9 +153,13 @@ async fn namespace_deletion_waits_for_approval() -> Result<()> {
     assert_eq!(groups, expected.map(|(group, keys)| (group.to_owned(), keys)));
     let standby_namespace = link.standby.get(namespace).await?.context("it stays")?;
     assert!(standby_namespace.value == object(namespace, false), "the mark was written");
+    let before = link.primary.sent_bytes().await?;
+    let plan = link.run("accept", &["--dry-run", "--primary-compression=none"]).await?;
+    let sent = link.primary.sent_bytes().await? - before;
+    ensure!(plan.contains_text("1501 keys (deleted)") && (sent as usize) < unaffected.len(), "{sent} bytes: {plan:?}");
 
     // After the approval, delete the namespace's contents, and replace the leader partway through.
-    accept(&link, &request).await?;
+    assert_eq!(run_accept(&link).await?, 1501);
     await_resumed(&link).await.with_context(|| daemon.tail())?;
     for (i, key) in inside.iter().enumerate() {
         link.primary.delete(key).await?;

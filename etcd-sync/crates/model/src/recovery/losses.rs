@@ -1,6 +1,6 @@
 //! Finds the keys that the standby would lose if a copy were approved.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
@@ -22,6 +22,26 @@ pub enum Loss {
     Undecided,
     /// Replaced by the primary's value.
     Replaced,
+}
+
+/// The values of one key. That of a waiting entry has the key of its object.
+#[derive(Clone, Copy)]
+pub struct Versions<'a> {
+    pub waiting: Option<&'a KeyValue>,
+    pub live: Option<&'a KeyValue>,
+    pub primary: Option<&'a KeyValue>,
+}
+
+impl<'a> Versions<'a> {
+    /// Merges lists that are sorted by key.
+    pub fn join(waiting: &'a [KeyValue], live: &'a [KeyValue], primary: &'a [KeyValue]) -> Vec<Self> {
+        let versions = |key: &Bytes| {
+            let find = |kvs: &'a [KeyValue]| kvs.binary_search_by(|kv| kv.key.cmp(key)).ok().map(|index| &kvs[index]);
+            Versions { waiting: find(waiting), live: find(live), primary: find(primary) }
+        };
+        let keys = BTreeSet::from_iter(waiting.iter().chain(live).chain(primary).map(|kv| &kv.key));
+        keys.into_iter().map(versions).collect()
+    }
 }
 
 /// Decides whether a key of the standby would be lost.
@@ -50,15 +70,8 @@ pub struct Terminating {
 }
 
 impl Terminating {
-    /// Adds the object if it is a Namespace or CRD with a deletion mark.
-    pub fn add_if_marked(&mut self, scope: &Scope, keyring: &Keyring, primary: &KeyValue) {
-        if is_marked(keyring, primary) {
-            self.add(scope, &primary.key);
-        }
-    }
-
     /// Adds a Namespace or CRD that the primary has marked or deleted.
-    pub fn add(&mut self, scope: &Scope, key: &[u8]) {
+    fn add(&mut self, scope: &Scope, key: &[u8]) {
         let Some((_, relative)) = scope.split(key) else { return };
         match crd_objects_directory(scope, key) {
             Some(directory) => drop(self.directories.insert(directory)),
@@ -114,11 +127,41 @@ impl Replaced {
 }
 
 impl LossClassifier<'_> {
+    /// Records the kind that a CRD defines, and whether a CRD or Namespace is terminating.
+    pub fn learn(&mut self, Versions { live, primary, .. }: Versions<'_>) {
+        let is_crd = |kv: &&KeyValue| content::crd_name(self.scope, &kv.key).is_some();
+        if let Some(Ok(plain)) = primary.filter(is_crd).map(|crd| self.keyring.decrypt(&crd.key, &crd.value)) {
+            self.kinds.learn(&plain);
+        }
+        let Some(terminating) = &mut self.terminating else { return };
+        match (live.filter(is_crd), primary) {
+            (_, Some(marked)) if is_marked(self.keyring, marked) => terminating.add(self.scope, &marked.key),
+            (Some(deleted), None) => terminating.add(self.scope, &deleted.key),
+            _ => {}
+        }
+    }
+
+    /// Whether the key belongs to a Namespace or CRD that is known to be terminating.
+    pub fn is_terminating(&self, key: &[u8]) -> bool {
+        self.terminating.as_ref().is_some_and(|terminating| terminating.contains(self.scope, key))
+    }
+
+    /// The value that would be lost. A waiting one takes precedence over a live one, because a key is saved only once.
+    pub fn loss<'v>(&self, Versions { waiting, live, primary }: Versions<'v>) -> Option<(&'v KeyValue, Loss)> {
+        if let Some(waiting) = waiting
+            && let Some(loss) = primary.map_or(Some(Loss::Deleted), |_| self.classify(waiting, primary))
+        {
+            return Some((waiting, loss));
+        }
+        let is_in_scope = |kv: &&KeyValue| self.scope.decide_kv(kv) == Decision::InScope;
+        let live = live.filter(is_in_scope)?;
+        Some((live, self.classify(live, primary.filter(is_in_scope))?))
+    }
+
     /// Classifies a key in scope. Returns `None` if its value is not lost.
     pub fn classify(&self, standby: &KeyValue, primary: Option<&KeyValue>) -> Option<Loss> {
-        if let Some(terminating) = &self.terminating
-            && (terminating.contains(self.scope, &standby.key) || primary.is_some_and(|kv| is_marked(self.keyring, kv)))
-        {
+        let has_mark = self.terminating.is_some() && primary.is_some_and(|kv| is_marked(self.keyring, kv));
+        if has_mark || self.is_terminating(&standby.key) {
             return Some(Loss::Deleted);
         }
         let Some(primary) = primary else {
@@ -144,11 +187,6 @@ impl LossClassifier<'_> {
             && standby.value != primary.value
             && !content::is_filtered(self.scope, &self.kinds, self.keyring, primary);
         is_replaced.then_some(Loss::Replaced)
-    }
-
-    /// Checks the scope by key and lease, without the content.
-    pub fn is_in_scope(&self, kv: &KeyValue) -> bool {
-        self.scope.decide_kv(kv) == Decision::InScope
     }
 
     fn is_untouched(&self, standby: &KeyValue) -> bool {

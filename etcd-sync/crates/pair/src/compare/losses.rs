@@ -1,31 +1,37 @@
 //! Compares both clusters to find the values that an approval would remove from the standby.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
+use bytes::Bytes;
 use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
-use etcd_sync_core::link::approval::{ApprovalRequest, Topic};
+use etcd_sync_core::link::approval::{ALL_NAMESPACES, ApprovalRequest, Group, Topic};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::Checkpoint;
+use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, Kinds, NAMESPACES};
-use etcd_sync_core::walk::{Chunk, Joined, Walk, WalkOptions, join};
-use etcd_sync_model::recovery::losses::{Loss, LossClassifier, Replaced, Terminating};
+use etcd_sync_core::walk::WalkOptions;
+use etcd_sync_model::recovery::losses::{Loss, LossClassifier, Replaced, Terminating, Versions};
 use etcd_sync_model::snapshot::ClusterSnapshot;
+use futures_util::TryStreamExt;
 
+use super::unapplied::unapplied_keys;
+use crate::cluster::listing::Listing;
+use crate::cluster::read::get_existing;
 use crate::cluster::workload_clusters;
 use crate::pair::Pair;
-use crate::record::ledgers::{edited_keys, local_keys, waiting_values};
+use crate::record::ledgers::{edited_keys, local_keys, waiting_keys};
 
 pub struct LossScan<'a> {
     pair: &'a Pair,
     encryption: &'a Encryption,
-    classifier: LossClassifier<'a>,
+    pub classifier: LossClassifier<'a>,
 }
 
 impl<'a> LossScan<'a> {
-    /// Reads the ledgers, CRDs and Namespaces that the scan needs. `checkpoint` is `None` before the first sync.
+    /// Reads the ledgers that the scan needs. `checkpoint` is `None` before the first sync.
     pub async fn begin(
         pair: &'a Pair,
         scope: &'a Scope,
@@ -37,98 +43,119 @@ impl<'a> LossScan<'a> {
         let classifier = LossClassifier {
             scope,
             keyring: &encryption.keyring,
-            kinds: Kinds::default(),
+            kinds: Kinds::with_platform(workload_clusters::read_pair(pair, scope, encryption).await?),
             origin_bounds: record.origin_bounds(checkpoint, scope),
             local: local_keys(&pair.standby, &pair.keys).await?,
             edited: edited_keys(&pair.standby, &pair.keys).await?,
             replaced: checkpoint.map_or(Replaced::All, |checkpoint| Replaced::of(request, checkpoint)),
-            terminating: None,
+            // Cascading deletions count towards the brake's limits, but not towards those of a copy.
+            terminating: (request.topic == Topic::Brake).then(Terminating::default),
         };
-        let mut scan = LossScan { pair, encryption, classifier };
-        let platform = workload_clusters::read_pair(pair, scope, encryption).await;
-        let mut kinds = Kinds::with_platform(platform?);
-        let mut terminating = Terminating::default();
-        scan.pages::<Error>(&scope.ranges_below(CRDS), |chunk| {
-            let plaintexts = chunk.follow.iter().filter_map(|kv| encryption.keyring.decrypt(&kv.key, &kv.value).ok());
-            plaintexts.for_each(|plain| kinds.learn(&plain));
-            for joined in join(chunk) {
-                match joined {
-                    Joined::Both(_, primary) => terminating.add_if_marked(scope, &encryption.keyring, &primary),
-                    Joined::Lead(standby) => terminating.add(scope, &standby.key),
-                    Joined::Follow(_) => {}
-                }
-            }
-            Ok(())
-        })
-        .await?;
-        scan.classifier.kinds = kinds;
-        // Cascading deletions count towards the brake's limits, but not towards those of a copy.
-        if request.topic == Topic::Brake {
-            scan.pages::<Error>(&scope.ranges_below(NAMESPACES), |chunk| {
-                chunk.follow.iter().for_each(|kv| terminating.add_if_marked(scope, &encryption.keyring, kv));
+        Ok(LossScan { pair, encryption, classifier })
+    }
+
+    /// Compares the whole scope, and calls `each` for every value that the standby would lose.
+    pub async fn all_losses<E: From<Error>>(
+        &mut self,
+        mut each: impl FnMut(&KeyValue, Loss) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Pair { standby, keys, .. } = self.pair;
+        let scope = self.classifier.scope;
+        let waiting = BTreeSet::from_iter(waiting_keys(standby, keys).await?);
+        for directory in [CRDS, NAMESPACES] {
+            self.compare_ranges::<Error>(scope.ranges_below(directory), &BTreeSet::new(), |classifier, versions| {
+                classifier.learn(versions);
                 Ok(())
             })
             .await?;
-            scan.classifier.terminating = Some(terminating);
         }
-        Ok(scan)
-    }
-
-    /// Changes which differing values count as lost.
-    pub fn set_replaced(&mut self, replaced: Replaced) {
-        self.classifier.replaced = replaced;
-    }
-
-    /// Calls `each` for every value that the standby would lose. A waiting value is reported under its object's key,
-    /// and takes precedence over a live object there, because a key is saved only once.
-    pub async fn losses<E: From<Error>>(
-        &self,
-        mut each: impl FnMut(&KeyValue, Loss) -> Result<(), E>,
-    ) -> Result<(), E> {
-        let classifier = &self.classifier;
-        let waiting = waiting_values(&self.pair.standby, &self.pair.keys).await?;
-        let ranges = classifier.scope.scanned_ranges_with(|range| waiting.iter().any(|kv| range.contains(&kv.key)));
-        self.pages(&ranges, |mut chunk| {
-            let mut reported = HashSet::new();
-            let first = waiting.partition_point(|kv| kv.key < chunk.range.start);
-            for kv in waiting[first..].iter().take_while(|kv| chunk.range.contains(&kv.key)) {
-                let loss = match chunk.follow.binary_search_by(|primary| primary.key.cmp(&kv.key)) {
-                    Ok(index) => classifier.classify(kv, Some(&chunk.follow[index])),
-                    Err(_) => Some(Loss::Deleted),
-                };
-                if let Some(loss) = loss {
-                    each(kv, loss)?;
-                    reported.insert(&kv.key);
-                }
-            }
-            chunk.lead.retain(|kv| classifier.is_in_scope(kv) && !reported.contains(&kv.key));
-            chunk.follow.retain(|kv| classifier.is_in_scope(kv));
-            for joined in join(chunk) {
-                let (standby, primary) = match joined {
-                    Joined::Both(standby, primary) => (standby, Some(primary)),
-                    Joined::Lead(standby) => (standby, None),
-                    Joined::Follow(_) => continue,
-                };
-                if let Some(loss) = classifier.classify(&standby, primary.as_ref()) {
-                    each(&standby, loss)?;
-                }
-            }
-            Ok(())
+        let ranges = scope.scanned_ranges_with(|range| waiting.iter().any(|key| range.contains(key)));
+        self.compare_ranges(ranges, &waiting, |classifier, versions| {
+            classifier.loss(versions).map_or(Ok(()), |(kv, loss)| each(kv, loss))
         })
         .await
     }
 
-    /// Reads both clusters in lockstep at their newest revisions, the standby first.
-    async fn pages<E: From<Error>>(
-        &self,
-        ranges: &[KeyRange],
-        mut each: impl FnMut(Chunk) -> Result<(), E>,
+    /// The groups in which the primary's changes after `applied` would remove a value. This is enough for the brake,
+    /// because the standby has all earlier changes.
+    pub async fn unapplied_groups(&mut self, applied: PrimaryRevision) -> Result<BTreeSet<Group>, Error> {
+        let scope = self.classifier.scope;
+        let keys = unapplied_keys(self.pair, scope, applied, true).await?;
+        let mut groups = BTreeSet::new();
+        self.compare_keys::<Error>(keys, |classifier, versions| {
+            classifier.learn(versions);
+            groups.extend(classifier.loss(versions).map(|(kv, _)| Group::of(scope, &kv.key)));
+            Ok(())
+        })
+        .await?;
+        Ok(groups)
+    }
+
+    /// Like [`Self::all_losses`], for the keys in these groups, and in the Namespaces and CRDs that an earlier comparison
+    /// has found terminating.
+    pub async fn losses_in<E: From<Error>>(
+        &mut self,
+        groups: HashSet<Group>,
+        mut each: impl FnMut(&KeyValue, Loss) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut walk = Walk::new(ranges, WalkOptions::new(Side::Standby));
-        let mut chunks = self.pair.chunks(&mut walk);
+        let Pair { standby, keys, .. } = self.pair;
+        let scope = self.classifier.scope;
+        let is_affected = |key: &Bytes| {
+            let group = Group::of(scope, key);
+            groups.contains(&group)
+                || groups.contains(&Group { namespace: ALL_NAMESPACES.into(), ..group })
+                || self.classifier.is_terminating(key)
+        };
+        let mut affected = BTreeSet::from_iter(waiting_keys(standby, keys).await?.into_iter().filter(is_affected));
+        let mut listing = Listing::new(standby, scope, 0);
+        while let Some(kv) = listing.next().await? {
+            affected.extend(is_affected(&kv.key).then(|| Bytes::copy_from_slice(&kv.key)));
+        }
+        self.compare_keys(affected, |classifier, versions| {
+            classifier.loss(versions).map_or(Ok(()), |(kv, loss)| each(kv, loss))
+        })
+        .await
+    }
+
+    /// Reads the newest values of these keys.
+    async fn compare_keys<E: From<Error>>(
+        &mut self,
+        keys: BTreeSet<Bytes>,
+        mut each: impl FnMut(&mut LossClassifier<'a>, Versions<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let pair = self.pair;
+        let mut entries = pair.standby.get_many(keys.iter().map(|key| pair.keys.waiting_entry(key)), 0);
+        let mut copies = pair.standby.get_many(keys.iter().cloned(), 0);
+        let mut originals = pair.primary.get_many(keys.iter().cloned(), 0);
+        for key in keys.iter().cloned() {
+            let (entry, live, primary) = tokio::try_join!(entries.try_next(), copies.try_next(), originals.try_next())?;
+            let waiting = entry.flatten().map(|kv| KeyValue { key, ..kv });
+            let (live, primary) = (live.flatten(), primary.flatten());
+            self.encryption.unwrap_keys(primary.as_slice()).await;
+            let versions = Versions { waiting: waiting.as_ref(), live: live.as_ref(), primary: primary.as_ref() };
+            each(&mut self.classifier, versions)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the newest values in these ranges. `waiting` has the keys whose waiting values are read too.
+    async fn compare_ranges<E: From<Error>>(
+        &mut self,
+        ranges: Vec<KeyRange>,
+        waiting: &BTreeSet<Bytes>,
+        mut each: impl FnMut(&mut LossClassifier<'a>, Versions<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let pair = self.pair;
+        let mut chunks = pair.walk(ranges, WalkOptions::new(Side::Standby));
         while let Some(chunk) = chunks.next().await? {
+            let within = waiting.range(chunk.range.start.clone()..).take_while(|key| chunk.range.contains(key));
+            let entries = Vec::from_iter(within.map(|key| pair.keys.waiting_entry(key)));
+            let mut waiting = get_existing(&pair.standby, entries, 0).await?;
+            waiting.iter_mut().for_each(|kv| kv.key = kv.key.slice(pair.keys.waiting_prefix.len()..));
             self.encryption.unwrap_keys(&chunk.follow).await;
-            each(chunk)?;
+            for versions in Versions::join(&waiting, &chunk.lead, &chunk.follow) {
+                each(&mut self.classifier, versions)?;
+            }
         }
         Ok(())
     }

@@ -10,4 +10,5 @@ pub mod namespaces;
 pub mod primary_changes;
 pub mod revision_pair;
 pub mod timed;
+pub mod unapplied;
 pub mod verdict;

@@ -11,7 +11,7 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_model::recovery::approval::approval_txn;
-use etcd_sync_model::recovery::losses::{LossClassifier, Replaced, Terminating};
+use etcd_sync_model::recovery::losses::{LossClassifier, Replaced, Terminating, Versions};
 
 use super::*;
 use crate::fixture::{assert_fits_terminal, scope};
@@ -101,18 +101,17 @@ fn terminating_namespace_or_crd_counts_its_objects_as_lost() {
     const PLAIN: &str = r#"{"kind":"Namespace","apiVersion":"v1","metadata":{"name":"n"}}"#;
     let scope = scope();
     let keyring = Keyring::default();
-    let mut terminating = Terminating::default();
+    let mut classifier = LossClassifier {
+        terminating: Some(Terminating::default()),
+        ..new_classifier(&scope, &keyring, Replaced::ByOlder { floor: PrimaryRevision(9), unedited_only: true })
+    };
     for (name, value) in [
         ("namespaces/going", MARKED),
         ("namespaces/stays", PLAIN),
         ("apiextensions.k8s.io/customresourcedefinitions/widgets.example.com", MARKED),
     ] {
-        terminating.add_if_marked(&scope, &keyring, &kv(name, value, (1, 1)));
+        classifier.learn(Versions { waiting: None, live: None, primary: Some(&kv(name, value, (1, 1))) });
     }
-    let classifier = LossClassifier {
-        terminating: Some(terminating),
-        ..new_classifier(&scope, &keyring, Replaced::ByOlder { floor: PrimaryRevision(9), unedited_only: true })
-    };
     let lost = |name: &str, primary: &'static str| {
         classifier.classify(&kv(name, PLAIN, (10, 10)), Some(&kv(name, primary, (1, 900)))).is_some()
     };
