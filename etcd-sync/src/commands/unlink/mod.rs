@@ -12,8 +12,8 @@ use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::migrate::roles::link_role_key;
 use etcd_sync_model::role_change::RoleChange;
+use etcd_sync_pair::cluster::lanes::write_lanes;
 use etcd_sync_pair::guards::Guards;
-use etcd_sync_pair::record::ledgers::waiting_keys;
 use etcd_sync_pair::record::links::{Link, links};
 use etcd_sync_pair::record::role_change::{Committed, commit, migrated};
 use etcd_sync_pair::record::snapshot::read_snapshot;
@@ -25,10 +25,11 @@ use crate::commands::change::{Operation, perform};
 use crate::output::site::Site;
 use crate::output::{Answers, CommandOutcome, Decision, Ending, Next, Question, refuse};
 
-/// Entries read at once.
-const ENTRIES_AT_ONCE: i64 = 120;
+/// The entries that are listed at once, and that one transaction deletes.
+const ENTRIES_AT_ONCE: i64 = 10_000;
+const TRANSACTION_ENTRIES: usize = 128;
 
-/// The number of failed batches after which the removal stops.
+/// The number of failed rounds after which the removal stops.
 const FAILURES_MAX: usize = 5;
 
 /// Shows the record, and removes it after a confirmation. Exits with code 1 if refused or not confirmed.
@@ -51,20 +52,25 @@ impl Operation for Unlink<'_> {
 
     async fn read(&self) -> Result<StoredLink> {
         let Unlink { config, ref standby, ref keys, link } = *self;
-        let known = links(standby).await.context("the pairs of this cluster cannot be read")?;
-        let record = read_snapshot(standby, keys).await.context("the record of this pair cannot be read")?;
+        let count =
+            async |prefix: &[u8]| standby.count(&KeyRange::prefix(prefix)).await.map(|(keys, _)| keys.unsigned_abs());
+        let marker = link_role_key(keys);
+        let (known, record, (marker, _), all_keys, hold_records, waiting, saved) = tokio::try_join!(
+            links(standby),
+            read_snapshot(standby, keys),
+            standby.get(&marker),
+            count(&keys.root),
+            count(&keys.holds_prefix),
+            count(&keys.waiting_prefix),
+            count_saved(standby, keys),
+        )
+        .context("the record of this pair cannot be read")?;
         let own = known.iter().find(|found| found.name == *link);
-        let (all_keys, _) = standby.count(&KeyRange::prefix(&keys.root)).await?;
-        let has_marker = standby.get(&link_role_key(keys)).await?.0.is_some();
-        let (hold_records, _) = standby.count(&KeyRange::prefix(&keys.holds_prefix)).await?;
         let unknown = Link { name: link.clone(), scope: None, checkpoint: record.checkpoint.clone() };
         let encryption = config.encryption_or_none();
         let guards = Guards::of_link(standby, own.unwrap_or(&unknown), &encryption).read().await;
-        let contents = Contents {
-            keys: (all_keys - hold_records).unsigned_abs().saturating_sub(has_marker.into()),
-            saved: count_saved(standby, keys).await?,
-            waiting: waiting_keys(standby, keys).await?.len() as u64,
-        };
+        let contents =
+            Contents { keys: all_keys.saturating_sub(hold_records + u64::from(marker.is_some())), saved, waiting };
         let plan = UnlinkPlan {
             site: Site::standby(config),
             link: link.clone(),
@@ -135,11 +141,12 @@ async fn clear(standby: &Etcd, range: KeyRange, kept: &[u8]) -> Result<()> {
         }
         let delete = |kv: &KeyValue| Op::Delete { key: kv.key.clone() };
         let txn = |some: &[KeyValue]| Txn { success: some.iter().map(delete).collect(), ..Txn::default() };
-        match standby.txn_batch(&mut &page.kvs[..], txn).await.1 {
-            Ok(_) => {}
+        let attempts = write_lanes(standby, page.kvs.chunks(TRANSACTION_ENTRIES).collect(), txn).await;
+        match attempts.into_iter().find_map(|(_, outcome)| outcome?.err()) {
+            None => {}
             // The next read shows which keys are left.
-            Err(WriteError::Unknown(error)) if error.is_transient() && failures < FAILURES_MAX => failures += 1,
-            Err(error) => return Err(error.into()),
+            Some(WriteError::Unknown(error)) if error.is_transient() && failures < FAILURES_MAX => failures += 1,
+            Some(error) => return Err(error.into()),
         }
     }
 }
