@@ -7,18 +7,21 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
-use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, printable};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::BadRecord;
+use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::pods::PODS;
 use etcd_sync_model::hook_record::HookRecord;
 use etcd_sync_model::journal::VolumePods;
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::situation::AdviceReport;
 use etcd_sync_model::workloads::WorkloadReport;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::guards::Guards;
 use etcd_sync_pair::observe::observe_within;
 use etcd_sync_pair::pair::Pair;
-use etcd_sync_pair::record::ledgers::{damaged_keys, waiting_keys};
+use etcd_sync_pair::record::ledgers::damaged_keys;
 use etcd_sync_pair::record::links::{Link, others};
 use etcd_sync_pair::saved::count_saved;
 use etcd_sync_pair::saved::reverted::reverted_edits;
@@ -36,6 +39,8 @@ use crate::kubernetes::volumes::standby_pods;
 use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
 
+const PODS_PAGE: i64 = 1_000;
+
 /// Reports the link's status. Exits with code 1 unless it is replicating, and with `--fail` protected.
 pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let pair = Pair::new(&config)?;
@@ -52,11 +57,12 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let damage = damaged_keys(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
     let others = others(&pair.standby, &pair.keys).await.context("the standby's other pairs cannot be read")?;
-    let waiting = waiting_keys(&pair.standby, &pair.keys).await.context("the waiting objects cannot be read")?;
+    let waiting = pair.standby.count(&KeyRange::prefix(&pair.keys.waiting_prefix)).await;
+    let (waiting, _) = waiting.context("the waiting objects cannot be read")?;
     let mut start = StartWatch::new(&pair, &config.scope, &encryption);
     let read_start = async { if record.role() == Role::Primary { start.report().await } else { Ok(None) } };
     let workloads = Box::pin(read_start).await.context("the workloads cannot be read")?;
-    let has_volumes = record.role() == Role::Standby && !waiting.is_empty();
+    let has_volumes = record.role() == Role::Standby && waiting > 0 && may_have_volume_pods(&pair, &config.scope).await;
     let read_pods = async { if has_volumes { standby_pods(&config, &pair).await } else { VolumePods::default() } };
     let (advice, volume_pods, hook, ()) = tokio::join!(
         observer.report_of(&observation),
@@ -84,12 +90,20 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
         saved,
         reverted,
         damage: damage.into_iter().map(|(key, damage)| (printable(&key), damage)).collect(),
-        waiting: waiting.len() as u64,
+        waiting: waiting.unsigned_abs(),
         now_ms: observation.now_ms,
     };
     let outcome = CommandOutcome::success_if(if options.fail { advice.protected } else { status.is_replicating() });
     let report = StatusReport { status, advice, workloads, volume_pods, hook, is_verbose: options.verbose };
     Ok(Ending::new(report, Ok(outcome)))
+}
+
+/// Whether the standby may have a pod beside a synchronized claim. Most have none, so their volumes need not be read.
+async fn may_have_volume_pods(pair: &Pair, scope: &Scope) -> bool {
+    let is_excluded = |(_, namespace): (&str, &str)| scope.excluded_namespaces().iter().any(|name| name == namespace);
+    let has_exceptions = scope.rules().iter().any(|rule| rule.includes());
+    let may_use = |pod: &KeyValue| has_exceptions || !scope.prefix_and_namespace(&pod.key).is_some_and(is_excluded);
+    Scan::keys(&pair.standby, scope.ranges_below(PODS), PODS_PAGE).any(may_use).await.unwrap_or(true)
 }
 
 #[derive(Serialize)]
