@@ -1,6 +1,6 @@
 //! Reads the objects on which a plan depends.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashSet;
 use std::io;
 
 use anyhow::Result;
@@ -10,10 +10,11 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::waiting::volume_of;
+use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, Kinds, crd_name, header};
 use etcd_sync_model::recovery::object::{is_crd, key_value};
-use etcd_sync_pair::cluster::read::{Scan, get_objects};
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_undo_log::Blob;
 use futures_util::{StreamExt, TryStreamExt};
 
@@ -54,8 +55,15 @@ impl ObjectReader<'_> {
     }
 
     /// Compares the selected candidates and their relatives with the present values. Few values are in memory at a time.
-    pub async fn plan(self, options: Options<'_>, candidates: Vec<Candidate>) -> Result<WriteBackPlan> {
-        let (related, restorable) = self.narrow(options, candidates).await?;
+    /// `unread` has further keys that are not selected.
+    pub async fn plan(
+        self,
+        options: Options<'_>,
+        candidates: Vec<Candidate>,
+        unread: &[Bytes],
+    ) -> Result<WriteBackPlan> {
+        let (related, mut restorable) = self.narrow(options, candidates).await?;
+        restorable.extend_from_slice(unread);
         let mut present = self.etcd.get_many(Vec::from_iter(related.iter().map(|one| one.key.clone())), 0);
         let mut items = Vec::new();
         for candidate in related {
@@ -71,12 +79,14 @@ impl ObjectReader<'_> {
     pub async fn primary_facts(self, plan: &WriteBackPlan) -> Result<PrimaryFacts, Error> {
         let ObjectReader { etcd, scope, encryption } = self;
         let keyring = &encryption.keyring;
-        let mut facts = PrimaryFacts { kinds: self.owner_kinds(plan).await?, ..PrimaryFacts::default() };
-        facts.objects = self.read_keys(plan.needed_keys(scope, keyring, &facts.kinds)).await?;
+        let kinds = self.owner_kinds(plan.planned().filter_map(Item::header)).await?;
+        let mut facts = PrimaryFacts::default();
+        let needed = Vec::from_iter(plan.needed_keys(scope, keyring, &kinds));
+        self.read_each(needed, |kv| facts.add(scope, keyring, kv)).await?;
         let claims = plan.claims_of_terminating_namespaces(scope, keyring, &facts);
         let volume = |claim: KeyValue| volume_of(scope, &claim.key, &header(keyring, &claim)?);
         facts.released_volumes = Scan::objects(etcd, encryption, claims, VALUES_PAGE).filter_map(volume).await?;
-        facts.objects.extend(self.read_keys(facts.released_volumes.iter().cloned().collect()).await?);
+        self.read_each(facts.released_volumes.clone(), |kv| facts.add(scope, keyring, kv)).await?;
         facts.samples = self.samples(plan).await?;
         Ok(facts)
     }
@@ -110,9 +120,11 @@ impl ObjectReader<'_> {
         Item::new(options, candidate)
     }
 
-    /// Reads the CRDs in the API groups of the planned objects' owners.
-    async fn owner_kinds(self, plan: &WriteBackPlan) -> Result<Kinds, Error> {
-        let groups = plan.owner_groups();
+    /// Reads the CRDs in the API groups of these objects' owners.
+    pub async fn owner_kinds<'h>(self, objects: impl IntoIterator<Item = &'h Header>) -> Result<Kinds, Error> {
+        let owners = objects.into_iter().flat_map(|header| &header.owners);
+        let groups = owners.filter_map(|owner| Some(owner.api_version.split_once('/')?.0));
+        let groups: HashSet<&str> = groups.filter(|group| group.contains('.')).collect();
         let mut known = Kinds::default();
         if !groups.is_empty() {
             let mut crds = self.crd_keys().await?;
@@ -167,11 +179,6 @@ impl ObjectReader<'_> {
             found.iter().for_each(&mut each);
         }
         Ok(())
-    }
-
-    async fn read_keys(self, keys: BTreeSet<Bytes>) -> Result<HashMap<Bytes, KeyValue>, Error> {
-        let found = get_objects(self.etcd, self.encryption, Vec::from_iter(keys)).await?;
-        Ok(found.into_iter().map(|kv| (kv.key.clone(), kv)).collect())
     }
 }
 

@@ -105,6 +105,18 @@ impl Selection {
         sentences
     }
 
+    /// Those of the keys that can match after [`Selection::learn_kind`], and the CRDs that it needs.
+    pub fn possible_keys(&self, scope: &Scope, keys: &BTreeSet<Bytes>) -> BTreeSet<Bytes> {
+        let any_kind = self.may_name_custom_kind().then(|| Selection { kinds: Vec::new(), ..self.clone() });
+        let may_match = |any_kind: &Selection, key: &[u8]| {
+            let is_custom = object::name(scope, key).is_some_and(|name| name.group.is_some());
+            object::is_crd(scope, key) || (is_custom && any_kind.matches(scope, key))
+        };
+        let is_possible =
+            |key: &&Bytes| self.matches(scope, key) || any_kind.iter().any(|any_kind| may_match(any_kind, key));
+        keys.iter().filter(is_possible).cloned().collect()
+    }
+
     pub fn matches(&self, scope: &Scope, key: &[u8]) -> bool {
         let namespace = scope.split(key).and_then(|(_, relative)| namespace_of(relative));
         let name = object::name(scope, key).map(|object| object.name);

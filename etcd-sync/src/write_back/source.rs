@@ -23,6 +23,8 @@ pub struct Offer {
     pub unrelated: Option<UnrelatedDeletions>,
     /// The candidates, still without the primary's present values.
     pub candidates: Vec<Candidate>,
+    /// Keys with an earlier value that was not read, because the selection cannot need it.
+    pub unread: Vec<Bytes>,
     /// Warnings about objects that the plan may lack, or should not have.
     pub notes: Vec<String>,
     /// The source may lack keys that should be restored.

@@ -7,7 +7,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::undo_log::{self, LoadedLog, LogError, LogPart};
-use etcd_sync_undo_log::{Moment, Target, UndoLog};
+use etcd_sync_undo_log::{Moment, Target, UndoLog, Unreadable};
 use jiff::tz::TimeZone;
 
 use super::moment::When;
@@ -31,7 +31,7 @@ pub async fn load_part(config: &Config, pair: &Pair, part: LogPart) -> Result<Lo
     match undo_log::load(&pair.standby, &pair.keys, &config.scope, part).await {
         Ok(log) if config.accepts_scope(&log.recorder.checkpoint().scope) => Ok(log),
         Ok(_) => refuse(OtherScope),
-        Err(error @ (LogError::Unavailable(_) | LogError::Damaged(_))) => refuse(error),
+        Err(error @ (LogError::Unavailable(_) | LogError::Unreadable(Unreadable::Damaged))) => refuse(error),
         Err(error) => Err(error).context("the undo log cannot be read"),
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_undo_log::{Blob, BlobStore};
-use tracing::{error, warn};
+use tracing::warn;
 
 /// The size up to which a spool needs no file.
 const MEMORY_BYTES_MAX: usize = 4 << 20;
@@ -57,8 +57,9 @@ impl Spool {
 impl BlobStore for SpoolFile {
     fn read(&self, offset: u64, size: usize) -> io::Result<Bytes> {
         let mut bytes = vec![0; size];
-        let read = self.0.read_exact_at(&mut bytes, offset);
-        read.inspect_err(|error| error!(%error, "cannot read the temporary file of earlier values: check TMPDIR"))?;
+        let explain =
+            |error: io::Error| io::Error::new(error.kind(), format!("cannot read a temporary file in TMPDIR: {error}"));
+        self.0.read_exact_at(&mut bytes, offset).map_err(explain)?;
         Ok(bytes.into())
     }
 }

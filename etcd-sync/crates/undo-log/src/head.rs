@@ -101,7 +101,7 @@ impl Head {
         let last_parts =
             stored.iter().filter_map(|key| keys.parse(key)).filter(|(segment, part)| part + 1 == segment.parts);
         let segments: Vec<SegmentInfo> = last_parts.map(|(segment, _)| segment).filter(is_in_span).collect();
-        let used: HashSet<Bytes> = segments.iter().flat_map(|segment| keys.parts(segment)).collect();
+        let used: HashSet<Bytes> = segments.iter().flat_map(|segment| keys.all(segment)).collect();
         (segments, stored.iter().filter(|key| !used.contains(*key)).cloned().collect())
     }
 

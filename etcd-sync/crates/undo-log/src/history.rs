@@ -8,9 +8,10 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::PrimaryRevision;
 
 use crate::entry::{Commit, EntryKind, Version};
-use crate::log::{Damaged, UndoLog};
+use crate::log::UndoLog;
 use crate::moment::Moment;
 use crate::replay::{EarlierValue, Replay};
+use crate::segment::Unreadable;
 use crate::span::Ending;
 use crate::target::{Target, Unreachable};
 
@@ -106,13 +107,13 @@ impl History {
     }
 
     /// Passes each commit to `each`, oldest first.
-    pub fn for_each_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Damaged> {
+    pub fn for_each_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Unreadable> {
         self.parts.iter().try_for_each(|part| part.log.for_each_commit(&mut each))
     }
 
     /// Like [`Self::for_each_commit`], without the entries that only look like deletions of synchronized keys: a put
     /// with a lease, and the deletion of a key that the standby never had, as when its lease ends.
-    pub fn for_each_visible_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Damaged> {
+    pub fn for_each_visible_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Unreadable> {
         // Another client may have deleted a copy before the primary's deletion arrived.
         let mut changed_by_others = BTreeSet::new();
         self.for_each_commit(|mut commit| {

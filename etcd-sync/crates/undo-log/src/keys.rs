@@ -24,7 +24,7 @@ pub struct SegmentInfo {
     /// The standby's position after the segment.
     pub end: Moment,
     pub written_ms: UnixMs,
-    /// The compressed size.
+    /// The compressed size, with that of the outline.
     pub bytes: u64,
     /// The number of keys that hold the segment.
     pub parts: u64,
@@ -38,11 +38,25 @@ impl LogKeys {
 
     /// The keys of a segment's parts. They sort in the order of the log.
     pub fn parts(&self, segment: &SegmentInfo) -> impl Iterator<Item = Bytes> + use<'_> {
+        let segment = *segment;
+        (0..segment.parts).map(move |part| self.key(&segment, &format!("{part:06}")))
+    }
+
+    /// The key of a segment's [outline](crate::Segment::outline), which is optional. To releases without outlines it is
+    /// left over from an interrupted write, so their commands ignore it, and their leaders delete it.
+    pub fn outline(&self, segment: &SegmentInfo) -> Bytes {
+        self.key(segment, "outline")
+    }
+
+    /// All keys that a segment can have.
+    pub fn all(&self, segment: &SegmentInfo) -> impl Iterator<Item = Bytes> + use<'_> {
+        self.parts(segment).chain([self.outline(segment)])
+    }
+
+    fn key(&self, segment: &SegmentInfo, suffix: &str) -> Bytes {
         let SegmentInfo { cursor, end: Moment { revision, at_ms }, written_ms, bytes, parts } = *segment;
-        (0..parts).map(move |part| {
-            let name = format!("{cursor:019}-{revision}-{at_ms}-{written_ms}-{bytes}-{parts}-{part:06}");
-            [&self.segments_prefix[..], name.as_bytes()].concat().into()
-        })
+        let name = format!("{cursor:019}-{revision}-{at_ms}-{written_ms}-{bytes}-{parts}-{suffix}");
+        [&self.segments_prefix[..], name.as_bytes()].concat().into()
     }
 
     /// The segment that a key belongs to and the index of the part, or `None` for any other key.

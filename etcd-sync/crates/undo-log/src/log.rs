@@ -7,7 +7,7 @@ use etcd_sync_core::revision::PrimaryRevision;
 use crate::blob::Blob;
 use crate::entry::Commit;
 use crate::moment::Moment;
-use crate::segment::Segment;
+use crate::segment::{Segment, Unreadable};
 
 /// Maximum size of the values that a replay keeps.
 pub const REPLAY_BYTES_MAX: usize = 1 << 30;
@@ -26,10 +26,6 @@ pub struct UndoLog {
     pub segments: Vec<Blob>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a segment of the undo log is damaged or missing. It leaves the log after --rewind-window")]
-pub struct Damaged;
-
 impl UndoLog {
     /// The value of [`UndoLog::complete_ms`] for the checkpoint's position and the leader's last contact with the primary.
     pub fn complete_until(applied: Moment, contact: Option<&PrimaryContact>) -> UnixMs {
@@ -42,10 +38,9 @@ impl UndoLog {
     }
 
     /// Passes each commit to `each`, oldest first. Only one segment is in memory at a time.
-    pub fn for_each_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Damaged> {
+    pub fn for_each_commit(&self, mut each: impl FnMut(Commit)) -> Result<(), Unreadable> {
         for segment in &self.segments {
-            let commits = Segment::commits(&segment.load().map_err(|_| Damaged)?).ok_or(Damaged)?;
-            for mut commit in commits {
+            for mut commit in Segment::load(segment)? {
                 if commit.is_resync {
                     commit.entries.iter_mut().for_each(|entry| entry.revision = self.resync_revision.get());
                 }

@@ -6,8 +6,9 @@
 use common_text::{UnixMs, moment};
 use etcd_sync_core::revision::PrimaryRevision;
 
-use crate::log::{Damaged, REPLAY_BYTES_MAX, UndoLog};
+use crate::log::{REPLAY_BYTES_MAX, UndoLog};
 use crate::moment::Moment;
+use crate::segment::Unreadable;
 use crate::span::Ending;
 
 /// A time is refused if the next change may have been made more than this long before it. The leader reads the primary's
@@ -57,7 +58,7 @@ pub enum Unreachable {
     )]
     InGap { asked: Target, before: Moment, ending: Ending },
     #[error(transparent)]
-    Damaged(#[from] Damaged),
+    Unreadable(#[from] Unreadable),
 }
 
 impl UndoLog {

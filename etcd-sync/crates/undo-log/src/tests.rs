@@ -1,3 +1,6 @@
+use std::io;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
@@ -131,11 +134,26 @@ fn replay_of_deletions_returns_the_last_value_of_a_key_that_was_created_and_edit
 }
 
 #[test]
-fn truncated_segment_is_reported_as_damage() {
+fn outline_has_the_entries_without_their_values() {
+    let mut log = log(vec![(0, 0, entry("a", EntryKind::Created, 11, None)), (0, 0, update(12))]);
+    log.segments[0] = Segment::outline(&log.segments[0].load().unwrap()).unwrap().into();
+    assert_eq!([10, 11].map(|revision| value_at(&log, revision)), [None, Some(Bytes::new())]);
+}
+
+#[test]
+fn truncated_segment_is_reported_as_damage_and_a_failed_read_is_not() {
+    struct Failing;
+    impl BlobStore for Failing {
+        fn read(&self, _: u64, _: usize) -> io::Result<Bytes> {
+            Err(io::ErrorKind::Other.into())
+        }
+    }
+    let failed = Segment::load(&Blob::stored(Arc::new(Failing), 0, 1));
+    assert_eq!(failed, Err(Unreadable::TemporaryFile(io::ErrorKind::Other)));
     let mut log = log(vec![(0, 0, update(11))]);
     let whole = log.segments[0].load().unwrap();
     log.segments[0] = whole.slice(..whole.len() - 1).into();
-    assert_eq!(log.replay(PrimaryRevision(10)), Err(Unreachable::Damaged(Damaged)));
+    assert_eq!(log.replay(PrimaryRevision(10)), Err(Unreachable::Unreadable(Unreadable::Damaged)));
 }
 
 #[test]
@@ -148,7 +166,7 @@ fn concatenated_segments_are_one_segment_and_a_changed_byte_is_damage() {
     let value = bytes.windows(3).rposition(|window| window == b"old").unwrap();
     bytes[value] = b'O';
     both.segments[0] = Bytes::from(bytes).into();
-    assert_eq!(both.replay(PrimaryRevision(10)), Err(Unreachable::Damaged(Damaged)));
+    assert_eq!(both.replay(PrimaryRevision(10)), Err(Unreachable::Unreadable(Unreadable::Damaged)));
 }
 
 #[test]
@@ -241,8 +259,8 @@ fn parts_of_an_interrupted_write_are_not_part_of_the_log() {
     let keys = LogKeys::new(&StateKeys::new("default"));
     let whole = segment(1, 0, 100);
     let partial = segment(2, 0, 100);
-    let left: Vec<Bytes> = keys.parts(&partial).take(1).collect();
-    let stored: Vec<Bytes> = keys.parts(&whole).chain(left.clone()).collect();
+    let left: Vec<Bytes> = keys.parts(&partial).take(1).chain([keys.outline(&partial)]).collect();
+    let stored: Vec<Bytes> = keys.all(&whole).chain(left.clone()).collect();
     let mut retention = retention(&[whole]);
     retention.extend(StandbyRevision(3), None);
     assert_eq!(retention.head.sort_keys(&keys, &stored), (vec![whole], left));

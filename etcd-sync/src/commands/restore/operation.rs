@@ -166,7 +166,7 @@ impl<F> Restore<'_, F> {
             paused: &offer.paused,
             now_ms: now_ms(),
         };
-        let mut plan = Box::pin(reader.plan(options, candidates)).await?;
+        let mut plan = Box::pin(reader.plan(options, candidates, &offer.unread)).await?;
         // A snapshot offers only some of its other keys, so their number would mislead.
         if offer.snapshot.is_some() {
             plan.unselected = 0;

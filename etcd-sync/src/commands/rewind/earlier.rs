@@ -14,7 +14,7 @@ use etcd_sync_snapshot::file::Index;
 use etcd_sync_undo_log::Blob;
 
 use super::flags::{SourceArgs, ViewArgs, ViewOutput};
-use super::from_log;
+use super::from_log::{self, Needs};
 use super::plan::view::{Credentials, Viewer};
 use super::snapshot::OpenSnapshot;
 use crate::output::text::labelled;
@@ -122,7 +122,7 @@ impl EarlierValues {
             });
         }
         let scope = Arc::clone(&config.scope);
-        let offer = read_offer(config, target, source).await?;
+        let offer = read_offer(config, target, source, Selection::possible_keys).await?;
         if let Some(target) = target {
             let reader = ObjectReader { etcd: &target.pair.primary, scope: &scope, encryption: &encryption };
             reader.resolve_kinds(&mut selection, offer.values()).await.context("the primary cannot be read")?;
@@ -144,7 +144,12 @@ impl EarlierValues {
 }
 
 /// Reads the undo log or saved values.
-pub(super) async fn read_offer(config: &Config, target: Option<&Target>, source: &SourceArgs) -> Result<Offer> {
+pub(super) async fn read_offer(
+    config: &Config,
+    target: Option<&Target>,
+    source: &SourceArgs,
+    needs: Needs,
+) -> Result<Offer> {
     ensure!(
         source.from.is_none() || source.to.is_none(),
         "--to works with the undo log or with a snapshot, but not with saved values. Omit --to or --from"
@@ -156,7 +161,7 @@ pub(super) async fn read_offer(config: &Config, target: Option<&Target>, source:
             Offer::from_file(path).context("--from needs saved values, or a regular file with an etcd snapshot")?
         }
         (None, Some(_)) => Offer::from_etcd(live()?).await?,
-        (None, None) => from_log::read(config, live()?, source).await?,
+        (None, None) => from_log::read(config, live()?, source, needs).await?,
     };
     // Without the clusters, the flags need not describe the link.
     if let Some(target) = target {

@@ -1,6 +1,6 @@
 //! The undo log as a source of `rewind restore`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use anyhow::{Context, Result, bail};
@@ -11,12 +11,13 @@ use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::PrimaryRevision;
+use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::brake::{UnrelatedDeletions, before_deletions_since, uninstalled_releases};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::record::ledgers::verify_witness;
 use etcd_sync_pair::spool::Spool;
 use etcd_sync_session::BRAKE_WINDOW_MS;
-use etcd_sync_undo_log::{Blob, EarlierValue, Ending, Moment, Target as Asked, Unreachable, Version};
+use etcd_sync_undo_log::{Blob, EarlierValue, Ending, Entry, Moment, Target as Asked, Unreachable, Version};
 
 use super::changes::{Changes, Values};
 use super::flags::SourceArgs;
@@ -36,6 +37,9 @@ type Replayed = etcd_sync_undo_log::Replayed<Blob>;
 /// The values just before the deletions, where [`Candidate::needs_last`].
 type LastValues = BTreeMap<Bytes, EarlierValue<Option<Bytes>>>;
 
+/// Chooses the keys whose values a command needs for a selection.
+pub(super) type Needs = fn(&Selection, &Scope, &BTreeSet<Bytes>) -> BTreeSet<Bytes>;
+
 #[derive(Debug, thiserror::Error)]
 enum UndoLogRefusal {
     #[error("--to is missing. `etcd-sync rewind list` shows the moments")]
@@ -44,9 +48,9 @@ enum UndoLogRefusal {
     EmptyRange,
 }
 
-pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs) -> Result<Offer> {
+pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs, needs: Needs) -> Result<Offer> {
     let pair = &target.pair;
-    let logs = if target.has_standby() {
+    let mut logs = if target.has_standby() {
         Logs::read(config, &pair.standby, Some(&pair.primary), options.history).await?
     } else {
         Logs::read(config, &pair.primary, None, options.history).await?
@@ -57,7 +61,10 @@ pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs)
     let changes = Changes { pair, scope: &config.scope };
     let has_same_history = has_same_history(changes, &logs.record).await?;
     let unapplied = unapplied(changes, &logs.record, has_same_history).await?;
-    let reader = Reader { logs: &logs, changes, unapplied, has_same_history };
+    let selection = Selection::from(&options.selection);
+    let needed = |keys: &BTreeSet<Bytes>| needs(&selection, &config.scope, keys);
+    let unread = load_values(&mut logs, options.to.as_ref(), &unapplied, needed).await?;
+    let reader = Reader { logs: &logs, changes, unapplied, has_same_history, unread };
     let mut offer = match &options.to {
         Some(to) => reader.at_moment(to, options.until.as_ref()).await?,
         None => reader.after_brake(options, &config.encryption()?.keyring)?,
@@ -65,6 +72,30 @@ pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs)
     offer.notes.extend(logs.notes.iter().cloned());
     offer.paused = logs.record.paused_kinds;
     Ok(offer)
+}
+
+/// Loads the values that are `needed` for the moment `to`. Returns the other keys that have changed since.
+async fn load_values(
+    logs: &mut Logs,
+    to: Option<&When>,
+    unapplied: &Values,
+    needed: impl Fn(&BTreeSet<Bytes>) -> BTreeSet<Bytes>,
+) -> Result<BTreeSet<Bytes>> {
+    // After a gap, the primary's history can add keys, on which the need for others depends.
+    let recorded = to.map(|to| logs.find(to)).transpose()?.and_then(|(StoredHistory { history, .. }, asked)| {
+        let revision = history.resolve(asked).ok()?.revision;
+        history.gaps().all(|gap| gap.after.revision < revision).then_some((history, revision))
+    });
+    let Some((history, revision)) = recorded else { return logs.load_values(|_| true).await.map(|()| BTreeSet::new()) };
+    let may_be_later = |entry: &Entry| entry.revision == 0 || PrimaryRevision(entry.revision) > revision;
+    let mut keys = BTreeSet::from_iter(unapplied.keys().cloned());
+    let listed = history.for_each_commit(|commit| {
+        keys.extend(commit.entries.into_iter().filter(may_be_later).map(|entry| Bytes::copy_from_slice(&entry.key)));
+    });
+    listed.or_else(refuse)?;
+    let needed = needed(&keys);
+    logs.load_values(|entry| may_be_later(entry) && needed.contains(&entry.key)).await?;
+    Ok(&keys - &needed)
 }
 
 /// The copies of the keys whose changes have not reached the standby. Empty unless the record is a streaming standby's.
@@ -93,12 +124,14 @@ struct Reader<'a> {
     changes: Changes<'a>,
     unapplied: Values,
     has_same_history: bool,
+    /// The keys whose values may be empty, because the command does not need them.
+    unread: BTreeSet<Bytes>,
 }
 
 impl Reader<'_> {
     async fn at_moment(&self, to: &When, until: Option<&When>) -> Result<Offer> {
         let (stored, asked) = self.logs.find(to)?;
-        let (moment, earlier) = self.values_at(stored, asked).await?;
+        let (moment, mut earlier) = self.values_at(stored, asked).await?;
         let mut offer =
             Offer { description: format!("to the values of {moment}"), moment: Some(moment), ..Offer::default() };
         let mut later = Values::new();
@@ -131,6 +164,9 @@ impl Reader<'_> {
             Candidate::needs_last(self.changes.scope, key).then(|| Bytes::copy_from_slice(&version.value))
         };
         let last = stored.history.replay_deletions(moment.revision, copy_if_needed).or_else(refuse)?.values;
+        let unread = earlier.values.extract_if(.., |key, _| self.unread.contains(key));
+        let restorable = unread.filter(|(key, value)| value.version.is_some() && !later.contains_key(key));
+        offer.unread = restorable.map(|(key, _)| key).collect();
         offer.candidates = candidates(earlier.values, (&later, &otherwise), &last)?;
         Ok(offer)
     }

@@ -9,6 +9,7 @@ use etcd_sync_core::link::state::Condition;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
+use etcd_sync_model::recovery::deletions;
 use etcd_sync_model::recovery::object::{is_crd, key_value};
 use etcd_sync_model::recovery::relations::is_release_record;
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -52,7 +53,8 @@ pub(super) async fn run(config: &Config, options: &ListArgs) -> Result<ListRepor
     let scope = &config.scope;
     let pair = Pair::new(config)?;
     let encryption = config.encryption()?;
-    let logs = Logs::read(config, &pair.standby, Some(&pair.primary), options.history).await?;
+    let mut logs = Logs::read(config, &pair.standby, Some(&pair.primary), options.history).await?;
+    logs.load_values(|entry| deletions::needs_value(scope, entry)).await?;
     let newest = logs.newest()?;
     let since = options.since.as_ref().map(|since| undo_log::target(since, logs.earliest())).transpose()?;
     let mut selection = Selection::from(&options.selection);

@@ -12,8 +12,8 @@ use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::snapshot::read_snapshot;
-use etcd_sync_pair::undo_log::{AllSpans, LogError, load_all};
-use etcd_sync_undo_log::{Ending, History, Moment, Reach, Target, Unreachable};
+use etcd_sync_pair::undo_log::{AllSpans, LogError, Segments, load_all};
+use etcd_sync_undo_log::{Ending, Entry, History, Moment, Reach, Target, Unreachable, Unreadable};
 
 use super::flags::HistoryArgs;
 use crate::output::refuse;
@@ -34,6 +34,7 @@ pub(super) struct Logs {
     pub record: ClusterSnapshot,
     reach: Reach,
     pub notes: Vec<String>,
+    segments: Vec<Segments>,
 }
 
 /// A history, with the state of the cluster that has recorded it.
@@ -46,15 +47,20 @@ pub(super) struct StoredHistory {
 }
 
 impl Logs {
-    /// Reads the log of `first`, and that of `second` if the pair has switched.
+    /// Reads the log of `first`, and that of `second` if the pair has switched. [`Logs::load_values`] must follow.
     pub(super) async fn read(config: &Config, first: &Etcd, second: Option<&Etcd>, args: HistoryArgs) -> Result<Logs> {
         let keys = StateKeys::new(&config.link);
         let spans = read_one(config, first, args).await?;
         if spans.record.checkpoint.get()?.is_some_and(|checkpoint| !config.accepts_scope(&checkpoint.scope)) {
             return refuse(OtherScope);
         }
-        let mut logs =
-            Logs { histories: Vec::new(), record: spans.record.clone(), reach: spans.reach.clone(), notes: Vec::new() };
+        let mut logs = Logs {
+            histories: Vec::new(),
+            record: spans.record.clone(),
+            reach: spans.reach.clone(),
+            notes: Vec::new(),
+            segments: Vec::new(),
+        };
         logs.add(spans);
         if let Some(second) = second
             && (!is_standby(&logs.record) || read_snapshot(first, &keys).await?.rejoin.exists())
@@ -68,7 +74,16 @@ impl Logs {
         Ok(logs)
     }
 
-    fn add(&mut self, AllSpans { histories, record, reach }: AllSpans) {
+    /// Reads the values of the needed entries. Those of other entries may stay empty. Call it only once.
+    pub(super) async fn load_values(&mut self, is_needed: impl Fn(&Entry) -> bool) -> Result<()> {
+        for segments in &mut self.segments {
+            segments.load_values(&is_needed).await.or_else(unreadable)?;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, AllSpans { histories, record, reach, segments }: AllSpans) {
+        self.segments.push(segments);
         if histories.iter().any(|history| history.last().ending == Some(Ending::Unread)) {
             self.notes.push(LONG_HISTORY_NOTE.to_owned());
         }
@@ -153,8 +168,13 @@ pub(super) fn is_standby(record: &ClusterSnapshot) -> bool {
 }
 
 async fn read_one(config: &Config, etcd: &Etcd, args: HistoryArgs) -> Result<AllSpans> {
-    match Box::pin(load_all(etcd, &StateKeys::new(&config.link), &config.scope, args.accept_long_history)).await {
-        Err(error @ LogError::Damaged(_)) => refuse(error),
-        read => read.context("the undo log cannot be read"),
+    let keys = StateKeys::new(&config.link);
+    Box::pin(load_all(etcd, &keys, &config.scope, args.accept_long_history)).await.or_else(unreadable)
+}
+
+fn unreadable<T>(error: LogError) -> Result<T> {
+    match error {
+        LogError::Unreadable(Unreadable::Damaged) => refuse(error),
+        _ => Err(error).context("the undo log cannot be read"),
     }
 }

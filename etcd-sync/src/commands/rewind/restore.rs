@@ -13,6 +13,7 @@ use crate::commands::restore::{Command, Source, restore};
 use crate::output::Ending;
 use crate::write_back::Selection;
 use crate::write_back::destination::{Destination, Target};
+use crate::write_back::plan::Links;
 
 pub(super) async fn run(config: &Config, options: &RestoreArgs) -> Result<Ending> {
     let encryption = &config.encryption()?;
@@ -24,7 +25,7 @@ pub(super) async fn run(config: &Config, options: &RestoreArgs) -> Result<Ending
                 (offer, snapshot.scope, snapshot.selection)
             }
             None => {
-                let offer = read_offer(config, Some(&target), &options.source).await?;
+                let offer = read_offer(config, Some(&target), &options.source, Links::possible_keys).await?;
                 (offer, Arc::clone(&config.scope), Selection::from(&options.source.selection))
             }
         };

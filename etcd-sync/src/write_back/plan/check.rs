@@ -1,7 +1,6 @@
 //! Checks the planned objects against the primary's other objects. A direct write to etcd bypasses the API server, which
 //! would otherwise validate them.
 
-use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use bytes::Bytes;
@@ -23,17 +22,32 @@ use super::{Item, Section, State, WriteBackPlan};
 /// The parts of the primary that a plan depends on.
 #[derive(Clone, Debug, Default)]
 pub struct PrimaryFacts {
-    /// The kinds that the primary's CRDs define.
-    pub kinds: Kinds,
-    /// The values of [`WriteBackPlan::needed_keys`] that exist.
-    pub objects: HashMap<Bytes, KeyValue>,
+    /// Those of [`WriteBackPlan::needed_keys`] that exist. Their values are not kept, because CRDs are large.
+    pub objects: HashMap<Bytes, Outline>,
+    /// The values of the volumes among them.
+    pub volumes: HashMap<Bytes, KeyValue>,
     /// Values from each of [`WriteBackPlan::needed_ranges`]: all Services, and a sample of other resources.
     pub samples: Vec<Sample>,
     /// The keys that were in `objects` at an earlier reading. Those that are absent now were deleted since.
     pub seen_before: HashSet<Bytes>,
     /// The keys of the volumes whose claims are in one of [`WriteBackPlan::claims_of_terminating_namespaces`]. Their values are
-    /// in `objects`.
+    /// in `volumes`.
     pub released_volumes: Vec<Bytes>,
+}
+
+impl PrimaryFacts {
+    pub fn add(&mut self, scope: &Scope, keyring: &Keyring, kv: &KeyValue) {
+        // Slices would keep their whole response in memory.
+        let key = Bytes::copy_from_slice(&kv.key);
+        if object::directory(scope, &key) == object::VOLUMES {
+            self.volumes.insert(key.clone(), object::key_value(&key, &Bytes::copy_from_slice(&kv.value)));
+        }
+        self.objects.insert(key, Outline::of(scope, keyring, kv));
+    }
+
+    fn headers(&self) -> impl Iterator<Item = (&Bytes, &Header)> {
+        self.objects.iter().filter_map(|(key, outline)| Some((key, outline.header.as_ref()?)))
+    }
 }
 
 /// The reason why nothing is restored.
@@ -65,13 +79,6 @@ pub enum WriteBackRefusal {
 }
 
 impl WriteBackPlan {
-    /// The API groups of the planned objects' owners that a CRD can define.
-    pub fn owner_groups(&self) -> HashSet<String> {
-        let owners = self.planned().filter_map(Item::header).flat_map(|header| &header.owners);
-        let groups = owners.filter_map(|owner| Some(owner.api_version.split_once('/')?.0));
-        groups.filter(|group| group.contains('.')).map(str::to_owned).collect()
-    }
-
     /// The keys of the namespaces, CRDs, owners, volumes and claims that the planned objects refer to.
     pub fn needed_keys(&self, scope: &Scope, keyring: &Keyring, kinds: &Kinds) -> BTreeSet<Bytes> {
         let mut keys: BTreeSet<Bytes> = self.volumes_of_terminating_claims(scope, keyring).collect();
@@ -110,12 +117,11 @@ impl WriteBackPlan {
     }
 
     fn terminating_containers(&self, scope: &Scope, keyring: &Keyring, primary: &PrimaryFacts) -> BTreeSet<Bytes> {
-        let is_terminating = |kv: &&KeyValue| {
-            object::is_container(scope, &kv.key) && content::header(keyring, kv).is_some_and(|header| header.deleting)
-        };
         let selected =
             self.items.iter().filter(|item| item.state == State::Terminating).filter_map(|item| item.current.as_ref());
-        selected.chain(primary.objects.values()).filter(is_terminating).map(|kv| kv.key.clone()).collect()
+        let selected = selected.filter(|kv| content::header(keyring, kv).is_some_and(|header| header.deleting));
+        let needed = primary.headers().filter(|(_, header)| header.deleting).map(|(key, _)| key);
+        selected.map(|kv| &kv.key).chain(needed).filter(|key| object::is_container(scope, key)).cloned().collect()
     }
 
     /// Refuses a plan that would harm the primary. `allow_unproved` accepts an encryption key that is not seen in use.
@@ -185,15 +191,14 @@ impl WriteBackPlan {
     pub fn check(&mut self, scope: &Scope, keyring: &Keyring, primary: &PrimaryFacts) {
         self.check_addresses(primary);
         // Repeat, because a skipped object can be the owner of others.
-        while self.check_references(scope, keyring, primary) {}
+        while self.check_references(scope, primary) {}
         self.check_volumes(scope, keyring, primary);
-        let readable = primary.objects.values().filter(|kv| content::header(keyring, kv).is_some());
-        self.check_versions(scope, &primary.samples, readable.map(|kv| &kv.key));
+        self.check_versions(scope, &primary.samples, primary.headers().map(|(key, _)| key));
     }
 
     /// Returns whether it has skipped an object.
-    fn check_references(&mut self, scope: &Scope, keyring: &Keyring, primary: &PrimaryFacts) -> bool {
-        let outlook = Outlook::new(self, scope, keyring, primary);
+    fn check_references(&mut self, scope: &Scope, primary: &PrimaryFacts) -> bool {
+        let outlook = Outlook::new(self, scope, primary);
         let planned = self.items.iter().enumerate().filter(|(_, item)| item.is_planned());
         let skipped: Vec<_> = planned.filter_map(|(index, item)| Some((index, outlook.obstacle(item)?))).collect();
         for (index, (state, because_of)) in &skipped {
@@ -207,7 +212,7 @@ impl WriteBackPlan {
     fn check_volumes(&mut self, scope: &Scope, keyring: &Keyring, primary: &PrimaryFacts) {
         let is_retained = |volume: &KeyValue| relations::is_retained_volume(scope, keyring, volume);
         let released = self.volumes_of_terminating_claims(scope, keyring).chain(primary.released_volumes.clone());
-        let in_use = released.filter_map(|key| primary.objects.get(&key));
+        let in_use = released.filter_map(|key| primary.volumes.get(&key));
         let names = in_use.filter(|volume| !is_retained(volume)).filter_map(|volume| object::name(scope, &volume.key));
         self.endangered_volumes = names.map(|volume| printable(volume.name.as_bytes())).collect();
         let returning: HashSet<Group> = self.planned().flat_map(|item| item.memberships.clone()).collect();
@@ -218,7 +223,7 @@ impl WriteBackPlan {
                     && content::header(keyring, volume).is_some_and(|header| !header.deleting)
             };
             item.lacks_volume = volume.is_some_and(|volume| {
-                !primary.objects.get(&volume).is_some_and(is_usable) && !returning.contains(&Group::Volume(volume))
+                !primary.volumes.get(&volume).is_some_and(is_usable) && !returning.contains(&Group::Volume(volume))
             });
         }
     }
@@ -253,7 +258,7 @@ impl WriteBackPlan {
 /// The primary as it will be after the planned writes.
 struct Outlook<'a> {
     scope: &'a Scope,
-    objects: HashMap<&'a Bytes, Cow<'a, Outline>>,
+    objects: HashMap<&'a Bytes, &'a Outline>,
     /// The UIDs of the objects that are not being deleted.
     uids: HashSet<String>,
     /// The UIDs of the objects that get their earlier values.
@@ -263,17 +268,16 @@ struct Outlook<'a> {
 }
 
 impl<'a> Outlook<'a> {
-    fn new(plan: &'a WriteBackPlan, scope: &'a Scope, keyring: &Keyring, primary: &'a PrimaryFacts) -> Outlook<'a> {
-        let present = primary.objects.values().filter_map(|kv| content::header(keyring, kv));
+    fn new(plan: &'a WriteBackPlan, scope: &'a Scope, primary: &'a PrimaryFacts) -> Outlook<'a> {
+        let present = primary.headers().map(|(_, header)| header);
         let planned = plan.planned().filter_map(|item| Some(item.header()?.uid.clone()));
-        let staying = primary.objects.values().map(|kv| (&kv.key, Cow::Owned(Outline::of(scope, keyring, kv))));
-        let written = plan.planned().map(|item| (&item.earlier.key, Cow::Borrowed(&item.earlier.outline)));
+        let written = plan.planned().map(|item| (&item.earlier.key, &item.earlier.outline));
         let returning = plan.items.iter().filter(|item| item.state <= State::Reverted);
         Outlook {
             returning: returning.filter_map(|item| Some(item.header()?.uid.as_str())).collect(),
             scope,
-            objects: staying.chain(written).collect(),
-            uids: present.filter(|header| !header.deleting).map(|header| header.uid).chain(planned).collect(),
+            objects: primary.objects.iter().chain(written).collect(),
+            uids: present.filter(|header| !header.deleting).map(|header| header.uid.clone()).chain(planned).collect(),
             former: plan.items.iter().map(|item| &item.earlier.key).chain(&primary.seen_before).collect(),
         }
     }

@@ -1,10 +1,11 @@
 //! Narrows the candidates of a restore before the destination's values are read.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use bytes::Bytes;
+use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::recovery::object::{self, VOLUMES};
+use etcd_sync_model::recovery::object::{self, CLAIMS, VOLUMES};
 use etcd_sync_model::recovery::relations::{self, Group};
 
 use super::item::Item;
@@ -32,6 +33,26 @@ impl Links {
             is_restorable: if_absent.as_ref().is_some_and(|item| item.state == State::ToRestore),
             memberships: if_absent.map(|item| item.memberships).unwrap_or_default(),
         }
+    }
+
+    /// Those of the keys that a plan may take, whichever values they have. An object brings along only others of its
+    /// namespace, unless it is cluster-scoped, a claim or a record of Helm.
+    pub fn possible_keys(selection: &Selection, scope: &Scope, keys: &BTreeSet<Bytes>) -> BTreeSet<Bytes> {
+        let namespace = |key: &Bytes| namespace_of(scope.split(key)?.1).map(<[u8]>::to_vec);
+        let mut possible = selection.possible_keys(scope, keys);
+        let namespaces: HashSet<Vec<u8>> = possible.iter().filter_map(namespace).collect();
+        possible
+            .extend(keys.iter().filter(|key| namespace(key).is_some_and(|name| namespaces.contains(&name))).cloned());
+        let leads_beyond = |key: &Bytes| {
+            scope.split(key).is_some() && object::name(scope, key).is_none_or(|name| name.namespace.is_none())
+                || object::directory(scope, key) == CLAIMS
+                || relations::is_release_record(scope, key)
+        };
+        if possible.iter().any(leads_beyond) {
+            return keys.clone();
+        }
+        let containers = Vec::from_iter(possible.iter().flat_map(|key| object::containers(scope, key)));
+        possible.into_iter().chain(containers).collect()
     }
 
     /// Whether a plan may take each candidate, whichever values the destination has.

@@ -31,9 +31,9 @@ pub struct Earlier {
 
 /// The parts of an object that other objects refer to.
 #[derive(Clone, Debug)]
-pub(super) struct Outline {
-    pub header: Option<Header>,
-    pub definition: Option<Definition>,
+pub struct Outline {
+    pub(super) header: Option<Header>,
+    pub(super) definition: Option<Definition>,
 }
 
 /// The form in which a value is stored, and the addresses that it takes.

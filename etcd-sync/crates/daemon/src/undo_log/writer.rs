@@ -294,10 +294,8 @@ impl Writer {
             if segment.is_empty() {
                 log.retention.extend(cursor, None);
             } else {
-                let value = tokio::task::spawn_blocking(move || segment.compress())
-                    .await
-                    .expect("the compression does not panic");
-                log.waiting = Some(NewSegment::new(value, cursor, position));
+                let packed = tokio::task::spawn_blocking(move || NewSegment::new(segment.compress(), cursor, position));
+                log.waiting = Some(packed.await.expect("the compression does not panic"));
             }
         }
         let segment = log.waiting.take_if(|segment| log.retention.has_room_for(segment.info.bytes));
@@ -394,7 +392,7 @@ impl OpenLog {
     }
 
     fn discard(&mut self, segments: &[SegmentInfo]) {
-        self.obsolete.extend(segments.iter().flat_map(|segment| self.keys.parts(segment)));
+        self.obsolete.extend(segments.iter().flat_map(|segment| self.keys.all(segment)));
         self.obsolete_bytes += segments.iter().map(|segment| segment.bytes).sum::<u64>();
     }
 }

@@ -9,7 +9,7 @@ use etcd_sync_core::link::approval::{ApprovalRequest, BrakeTrigger, Evidence};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_undo_log::{Damaged, EarlierValue, EntryKind, History, Version};
+use etcd_sync_undo_log::{EarlierValue, EntryKind, History, Unreadable, Version};
 
 use super::deletions::{self, Deletion, PAUSE_MS};
 use super::object;
@@ -55,7 +55,7 @@ impl UnrelatedDeletions {
 }
 
 /// The revision before the first deletion that the standby received at or after this time, if there is one.
-pub fn before_deletions_since(history: &History, since_ms: UnixMs) -> Result<Option<PrimaryRevision>, Damaged> {
+pub fn before_deletions_since(history: &History, since_ms: UnixMs) -> Result<Option<PrimaryRevision>, Unreadable> {
     let mut found = None;
     history.for_each_commit(|commit| {
         let deletion = commit.changes().find(|entry| matches!(entry.kind(), EntryKind::Marked | EntryKind::Deleted));
@@ -71,7 +71,7 @@ pub fn before_mistake(
     scope: &Scope,
     keyring: &Keyring,
     request: &ApprovalRequest,
-) -> Result<Option<PrimaryRevision>, Damaged> {
+) -> Result<Option<PrimaryRevision>, Unreadable> {
     let Evidence::Brake { applied, .. } = request.evidence else { return Ok(None) };
     let all = deletions::find(history, scope, keyring)?;
     let mut mistake: Vec<&Deletion> = Vec::new();
@@ -100,7 +100,7 @@ pub fn uninstalled_releases<V>(
     keyring: &Keyring,
     since_ms: UnixMs,
     mut keep: impl FnMut(&[u8], &Version) -> V,
-) -> Result<BTreeMap<Bytes, EarlierValue<V>>, Damaged> {
+) -> Result<BTreeMap<Bytes, EarlierValue<V>>, Unreadable> {
     let all = deletions::find(history, scope, keyring)?.into_iter();
     let recent = all.filter(|one| one.is_uninstallation && one.start.at_ms >= since_ms);
     let starts: HashMap<Bytes, PrimaryRevision> = recent.map(|one| (one.key, one.start.revision)).collect();

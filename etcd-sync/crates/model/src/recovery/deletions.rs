@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_undo_log::{Commit, Damaged, Entry, EntryKind, History, Moment};
+use etcd_sync_undo_log::{Commit, Entry, EntryKind, History, Moment, Unreadable};
 
 use super::object;
 use super::relations::{self, Group};
@@ -41,8 +41,13 @@ pub fn is_late(commit: &Commit) -> bool {
     commit.after_ms + LATE_MS < commit.at_ms
 }
 
+/// Whether [`find`] reads the value of an entry.
+pub fn needs_value(scope: &Scope, entry: &Entry) -> bool {
+    matches!(entry.kind(), EntryKind::Marked | EntryKind::Deleted) || relations::is_release_record(scope, &entry.key)
+}
+
 /// Returns the deletions, in the order of their starts.
-pub fn find(history: &History, scope: &Scope, keyring: &Keyring) -> Result<Vec<Deletion>, Damaged> {
+pub fn find(history: &History, scope: &Scope, keyring: &Keyring) -> Result<Vec<Deletion>, Unreadable> {
     let mut finder = Finder {
         scope,
         keyring,

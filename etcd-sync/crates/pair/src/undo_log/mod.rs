@@ -5,6 +5,7 @@ mod history;
 mod local_keys;
 mod promoted;
 mod read;
+mod segments;
 mod spans;
 mod write;
 
@@ -13,7 +14,7 @@ use common_etcd::{Error, Etcd, WatchError, WriteError};
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_undo_log::{Damaged, Head, LogKeys, Reach};
+use etcd_sync_undo_log::{Head, LogKeys, Reach, Unreadable};
 
 use crate::cluster::read::{Scan, get_at};
 use crate::cluster::space::NoSpace;
@@ -22,6 +23,7 @@ pub use self::foreign::{ForeignChanges, ForeignWatch};
 pub use self::history::{first_readable, is_compacted, recorder_at};
 pub use self::promoted::{UNSTORED_REVISIONS_MAX, expire_after_window};
 pub use self::read::{LoadedLog, LogPart, load, reach};
+pub use self::segments::Segments;
 pub use self::spans::{AllSpans, load_all};
 pub(crate) use self::write::apply_all;
 pub use self::write::{NewSegment, clear, commit, delete_keys};
@@ -36,7 +38,7 @@ pub enum LogError {
     #[error("the role, the leader or the log has changed")]
     Changed,
     #[error(transparent)]
-    Damaged(#[from] Damaged),
+    Unreadable(#[from] Unreadable),
     #[error(transparent)]
     BadRecord(#[from] BadRecord),
     #[error(transparent)]

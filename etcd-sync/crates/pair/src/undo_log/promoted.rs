@@ -11,12 +11,13 @@ use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_undo_log::{Blob, Damaged, Ending, GapReason, LogKeys, Retention};
+use etcd_sync_undo_log::{Blob, Ending, GapReason, LogKeys, Retention, Unreadable};
 
 use super::history::record_since;
 use super::write::{NewSegment, apply_all, commit};
-use super::{LogError, read_head, segment_keys};
+use super::{KEYS_PAGE, LogError, read_head, segment_keys};
 use crate::cluster::history_size;
+use crate::cluster::read::Scan;
 use crate::cluster::space::{SpaceBudget, growth, growth_by};
 
 /// Segment keys that get the lease at once.
@@ -78,7 +79,7 @@ async fn end_span(
     };
     let (ending, end) = recorder.end().unwrap_or((Ending::Promotion, promoted));
     let (_, position) = recorder.take_segment();
-    let newest = Blob::concat(&segments).map_err(|_| Damaged)?;
+    let newest = Blob::concat(&segments).map_err(|error| Unreadable::TemporaryFile(error.kind()))?;
     let last = (!segments.is_empty()).then(|| NewSegment::new(newest, recorder.seen(), position));
     let fits = last.as_ref().is_none_or(|last| log.has_room_for(last.info.bytes));
     if fits {
@@ -91,6 +92,9 @@ async fn end_span(
 
 async fn attach_lease(etcd: &Etcd, keys: &StateKeys, seconds: u64) -> Result<(), LogError> {
     let range = KeyRange::prefix(&LogKeys::new(keys).segments_prefix);
+    if !Scan::keys(etcd, [range.clone()], KEYS_PAGE).any(|kv| kv.lease == 0).await? {
+        return Ok(());
+    }
     let mut pages = etcd.pages(ReadRange { range, limit: PARTS_PAGE, keys_only: false, revision: 0 });
     let space = SpaceBudget::new(etcd);
     let mut lease = 0;

@@ -3,23 +3,20 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_runtime::clock::now_ms;
 use common_text::UnixMs;
-use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_undo_log::{Blob, Damaged, Ending, GapReason, LogKeys, Moment, Reach, Recorder, SegmentInfo, UndoLog};
-use futures_util::TryStreamExt;
+use etcd_sync_undo_log::{Ending, GapReason, LogKeys, Moment, Reach, Recorder, UndoLog};
 
 use super::history::{is_compacted, record_since};
+use super::segments::{Segments, check_size};
 use super::{LogError, StoredHead, read_head, segment_keys};
 use crate::record::snapshot::read_snapshot;
-use crate::spool::Spool;
 
 /// How long to wait for a running leader to write the changes that it has in memory. It does so every five seconds.
 pub(super) const LEADER_WAIT: Duration = Duration::from_secs(8);
@@ -94,7 +91,7 @@ async fn load_at(
         if let LogPart::Since(since_ms) = part {
             wanted.retain(|segment| segment.written_ms >= since_ms);
         }
-        segments = read_segments(standby, &log_keys, &wanted, record.revision.get()).await?;
+        segments = Segments::new(standby, &log_keys, record.revision.get()).read(&wanted).await?;
     }
     let mut recorded = record_since(standby, keys, scope, span.cursor, record.revision).await?;
     // The log was complete when the rewind stopped replication, so the history since has no change of the primary.
@@ -117,31 +114,6 @@ async fn load_at(
 /// The reason why a recorder's entries do not lead to the standby's present state.
 pub(super) fn ending_of(recorder: &Recorder) -> Option<Ending> {
     recorder.end().map(|(ending, _)| ending).or(recorder.is_in_resync().then_some(GapReason::Copy.into()))
-}
-
-/// Checks that no segment of a span is missing.
-pub(super) fn check_size(segments: &[SegmentInfo], expected_bytes: u64) -> Result<(), Damaged> {
-    if segments.iter().map(|segment| segment.bytes).sum::<u64>() == expected_bytes { Ok(()) } else { Err(Damaged) }
-}
-
-pub(super) async fn read_segments(
-    standby: &Etcd,
-    keys: &LogKeys,
-    segments: &[SegmentInfo],
-    revision: Revision,
-) -> Result<Vec<Blob>, LogError> {
-    let part_keys: Vec<Bytes> = segments.iter().flat_map(|segment| keys.parts(segment)).collect();
-    let mut parts = standby.get_many(part_keys, revision);
-    let mut spool = Spool::default();
-    let mut values = Vec::new();
-    for segment in segments {
-        let mut value = Vec::new();
-        for _ in 0..segment.parts {
-            value.extend_from_slice(&parts.try_next().await?.flatten().ok_or(Damaged)?.value);
-        }
-        values.push(spool.keep(&value));
-    }
-    Ok(values)
 }
 
 /// Finds the earliest moment that can be reached, without reading the segments.

@@ -16,7 +16,8 @@ use etcd_sync_undo_log::{
 };
 
 use super::history::{first_readable, is_compacted, record_since, recorder_at};
-use super::read::{LEADER_WAIT, RETRY_PAUSE, check_size, ending_of, is_recording, read_segments};
+use super::read::{LEADER_WAIT, RETRY_PAUSE, ending_of, is_recording};
+use super::segments::{Segments, check_size};
 use super::{LogError, read_head, segment_keys};
 use crate::cluster::history_size;
 use crate::record::snapshot::read_snapshot;
@@ -28,6 +29,8 @@ pub struct AllSpans {
     /// The link's record at the revision at which the log was read.
     pub record: ClusterSnapshot,
     pub reach: Reach,
+    /// The histories lack their values until [`Segments::load_values`].
+    pub segments: Segments,
 }
 
 /// Reading a long history of a cluster that serves users blocks their writes. So without `reads_long_history`, a span
@@ -43,9 +46,13 @@ pub async fn load_all(
         let record = read_snapshot(etcd, keys).await?;
         let may_wait = Instant::now() < deadline;
         let may_stall = record.role() == Role::Standby || reads_long_history;
-        let reader = Reader { etcd, keys, log_keys: LogKeys::new(keys), scope, revision: record.revision, may_stall };
+        let log_keys = LogKeys::new(keys);
+        let segments = Segments::new(etcd, &log_keys, record.revision.get());
+        let mut reader = Reader { etcd, keys, log_keys, scope, revision: record.revision, may_stall, segments };
         match reader.read(may_wait && is_recording(&record)?).await {
-            Ok(Some((parts, reach))) => return Ok(AllSpans { histories: History::split(parts), record, reach }),
+            Ok(Some((parts, reach))) => {
+                return Ok(AllSpans { histories: History::split(parts), record, reach, segments: reader.segments });
+            }
             Ok(None) => {}
             Err(LogError::Etcd(Error::Compacted { .. })) if may_wait => {}
             Err(error) => return Err(error),
@@ -62,11 +69,12 @@ struct Reader<'a> {
     revision: StandbyRevision,
     /// The cluster serves no users, or the operator accepts that their writes wait.
     may_stall: bool,
+    segments: Segments,
 }
 
 impl Reader<'_> {
     /// With `awaits_leader`, returns `None` while the leader has more changes than the standby.
-    async fn read(&self, awaits_leader: bool) -> Result<Option<(Vec<Part>, Reach)>, LogError> {
+    async fn read(&mut self, awaits_leader: bool) -> Result<Option<(Vec<Part>, Reach)>, LogError> {
         let Some(stored) = read_head(self.etcd, &self.log_keys, self.revision.get()).await? else {
             return Ok(Some(Default::default()));
         };
@@ -92,7 +100,7 @@ impl Reader<'_> {
         Ok(Some((parts, Reach::new(&log.head, interruption, now_ms()))))
     }
 
-    async fn read_ended(&self, log: &Retention) -> Result<Vec<Part>, LogError> {
+    async fn read_ended(&mut self, log: &Retention) -> Result<Vec<Part>, LogError> {
         let mut parts = Vec::new();
         for (index, ended) in log.head.ended.iter().enumerate().filter(|(_, ended)| !ended.has_expired(now_ms())) {
             let segments = self.read_stored(log, ended.span, ended.bytes).await?;
@@ -139,10 +147,10 @@ impl Reader<'_> {
         Ok(parts)
     }
 
-    async fn read_stored(&self, log: &Retention, span: Span, bytes: u64) -> Result<Vec<Blob>, LogError> {
+    async fn read_stored(&mut self, log: &Retention, span: Span, bytes: u64) -> Result<Vec<Blob>, LogError> {
         let segments: Vec<_> = log.segments_of(span).copied().collect();
         check_size(&segments, bytes)?;
-        read_segments(self.etcd, &self.log_keys, &segments, self.revision.get()).await
+        self.segments.read_outlines(&segments).await
     }
 
     /// etcd refuses a watch from a compacted revision without loading anything.

@@ -5,25 +5,32 @@ use common_etcd::{Etcd, WriteError};
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_undo_log::{Head, LogKeys, Moment, SegmentInfo};
+use etcd_sync_undo_log::{Head, LogKeys, Moment, Segment, SegmentInfo};
 
 use super::{LogError, segment_keys};
 
 /// The size of one key of a segment. It fits into a request even if the standby has a low `--max-request-bytes`.
 const PART_BYTES: usize = 60 << 10;
 
+/// An outline is stored for a segment of this size, if it fits into one key and is this many times smaller.
+const OUTLINED_BYTES_MIN: usize = 16 << 10;
+const OUTLINE_RATIO_MIN: usize = 4;
+
 /// A compressed segment that is not stored yet.
 pub struct NewSegment {
     pub info: SegmentInfo,
     value: Bytes,
+    outline: Option<Bytes>,
 }
 
 impl NewSegment {
     /// `cursor` is the standby's last revision in the segment, and `end` is the position after it.
     pub fn new(value: Bytes, cursor: StandbyRevision, end: Moment) -> NewSegment {
-        let bytes = value.len() as u64;
+        let outline = (value.len() >= OUTLINED_BYTES_MIN).then(|| Segment::outline(&value)).flatten();
+        let outline = outline.filter(|outline| outline.len() <= PART_BYTES.min(value.len() / OUTLINE_RATIO_MIN));
+        let bytes = (value.len() + outline.as_ref().map_or(0, Bytes::len)) as u64;
         let parts = value.len().div_ceil(PART_BYTES) as u64;
-        NewSegment { info: SegmentInfo { cursor, end, written_ms: now_ms(), bytes, parts }, value }
+        NewSegment { info: SegmentInfo { cursor, end, written_ms: now_ms(), bytes, parts }, value, outline }
     }
 }
 
@@ -38,9 +45,14 @@ pub async fn commit(
     mut txn: Txn,
 ) -> Result<Option<StandbyRevision>, WriteError> {
     txn.compares.push(Compare::ModRevision { key: keys.head.clone(), revision: head_revision.get() });
-    let mut parts: Vec<Op> = segment.map_or_else(Vec::new, |NewSegment { info, value }| {
+    let mut parts: Vec<Op> = segment.map_or_else(Vec::new, |NewSegment { info, value, outline }| {
         let values = value.chunks(PART_BYTES).map(|chunk| value.slice_ref(chunk));
-        keys.parts(info).zip(values).map(|(key, value)| Op::Put { key, value, lease: 0 }).collect()
+        let outline = outline.clone().map(|outline| (keys.outline(info), outline));
+        outline
+            .into_iter()
+            .chain(keys.parts(info).zip(values))
+            .map(|(key, value)| Op::Put { key, value, lease: 0 })
+            .collect()
     });
     txn.success.extend(parts.pop());
     txn.success.push(Op::Put { key: keys.head.clone(), value: head.encode(), lease: 0 });

@@ -12,7 +12,7 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::deletions::{self, Deletion, PAUSE_MS};
 use etcd_sync_model::recovery::object;
 use etcd_sync_model::recovery::relations::Group;
-use etcd_sync_undo_log::{Damaged, History};
+use etcd_sync_undo_log::{History, Unreadable};
 use serde::Serialize;
 
 use crate::output::text::{resource_counts, resource_name};
@@ -84,7 +84,7 @@ struct Draft<'a> {
 }
 
 /// Returns the notable bursts, oldest first.
-pub(super) fn find(source: Source<'_>) -> Result<Vec<Burst>, Damaged> {
+pub(super) fn find(source: Source<'_>) -> Result<Vec<Burst>, Unreadable> {
     let Source { history, scope, keyring, .. } = source;
     let deletions = deletions::find(history, scope, keyring)?;
     let mut places: BTreeMap<Place<'_>, Vec<Draft<'_>>> = BTreeMap::new();

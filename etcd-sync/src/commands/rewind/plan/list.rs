@@ -8,7 +8,7 @@ use etcd_sync_core::object::object_key::namespace_of;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::deletions::is_late;
-use etcd_sync_undo_log::{Commit, Damaged, Entry, EntryKind, Target};
+use etcd_sync_undo_log::{Commit, Entry, EntryKind, Target, Unreadable};
 use serde::Serialize;
 
 use super::bursts::{self, Burst, Source};
@@ -53,7 +53,7 @@ impl Listing {
         selection: &Selection,
         since: Option<Target>,
         limit: usize,
-    ) -> Result<(), Damaged> {
+    ) -> Result<(), Unreadable> {
         let scope = source.scope;
         let is_recent = |at_ms: UnixMs, revision: PrimaryRevision| match since {
             Some(Target::Time(since_ms)) => at_ms >= since_ms,

@@ -90,6 +90,11 @@ async fn no_command_holds_all_deleted_values_in_memory() -> Result<()> {
     let items = Vec::from_iter((0..=RECORDS).map(record));
     let (link, _daemon, to) = link_after_deletions(&items, RECORDS).await?;
     await_stored(&link).await?;
+    let before = link.standby.sent_bytes().await?;
+    let shown = rewind(&link, "show", &[&to, "--name=sh.helm.release.v1.app-5.v1", "--show-values"]).await?;
+    let sent = (link.standby.sent_bytes().await? - before) as usize;
+    ensure!(shown.code == Some(0) && shown.stdout.len() > RECORD_BYTES, "{}", shown.stderr);
+    ensure!(sent < RECORDS * RECORD_BYTES / 2, "the standby has sent {sent} bytes for one object");
     let file = saved_file(&items[..RECORDS])?;
     let path = file.path().to_string_lossy();
     let commands: [&[&str]; 3] = [

@@ -19,8 +19,9 @@ fn samples(objects: &[KeyValue]) -> Vec<Sample> {
 }
 
 fn primary_with(objects: &[KeyValue]) -> PrimaryFacts {
-    let by_key = objects.iter().map(|kv| (kv.key.clone(), kv.clone()));
-    PrimaryFacts { objects: by_key.collect(), samples: samples(objects), ..PrimaryFacts::default() }
+    let mut primary = PrimaryFacts { samples: samples(objects), ..PrimaryFacts::default() };
+    objects.iter().for_each(|kv| primary.add(&scope(), &Keyring::none(), kv));
+    primary
 }
 
 fn plan(selection: &Selection, candidates: Vec<Candidate>, primary: &PrimaryFacts) -> WriteBackPlan {
