@@ -5,7 +5,7 @@ use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::KeyRange;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
-use etcd_sync_core::walk::{Walk, WalkOptions};
+use etcd_sync_core::walk::WalkOptions;
 
 use crate::chunks::Chunks;
 
@@ -38,12 +38,6 @@ impl Pair {
     /// Reads disjoint ranges of both clusters, in key order.
     pub fn walk(&self, ranges: Vec<KeyRange>, options: WalkOptions) -> Chunks<'_> {
         Chunks::new(Sides { primary: &self.primary, standby: &self.standby }, ranges, options)
-    }
-
-    /// Like [`Pair::walk`], with the arguments of a walk that has not begun.
-    pub fn chunks<'a>(&'a self, walk: &'a mut Walk) -> Chunks<'a> {
-        let (ranges, options) = walk.arguments();
-        self.walk(ranges, options)
     }
 
     pub fn etcd(&self, side: Side) -> &Etcd {

@@ -97,7 +97,6 @@ const FOLLOW_READS_MAX: usize = 3;
 /// The state of a walk. Call [`Walk::next_read`] until it returns `None`, and pass each response to [`Walk::page`].
 #[derive(Debug)]
 pub struct Walk {
-    ranges: Vec<KeyRange>,
     options: WalkOptions,
     lead: Pager,
     lead_pages: VecDeque<LeadPage>,
@@ -132,7 +131,6 @@ impl Walk {
             backlog_max: FOLLOW_READS_MAX,
         };
         Walk {
-            ranges: ranges.to_vec(),
             options,
             lead: Pager::new(ranges, lead),
             lead_pages: VecDeque::new(),
@@ -229,11 +227,6 @@ impl Walk {
     /// Stops new reads of the leading side until [`Walk::resume`]. Reads in flight still complete.
     pub fn pause(&mut self) {
         self.paused = true;
-    }
-
-    /// The arguments of [`Walk::new`].
-    pub fn arguments(&self) -> (Vec<KeyRange>, WalkOptions) {
-        (self.ranges.clone(), self.options)
     }
 
     /// See [`Pager::use_streams`].
