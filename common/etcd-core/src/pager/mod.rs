@@ -25,6 +25,9 @@ pub const KEYS_PER_SAMPLE: usize = 64;
 /// Minimum keys for splitting a range. Below this, the count requests cost more than they save.
 const PART_KEYS_MIN: u64 = 500;
 
+/// The same for an ordered range. It is lower, because all other lanes would be idle.
+const ORDERED_PART_KEYS_MIN: u64 = 32;
+
 /// Streams that are open at once. The next one opens shortly before the previous one ends.
 const STREAMS_MAX: usize = 2;
 
@@ -53,7 +56,7 @@ pub struct PagerOptions {
     pub lanes: usize,
     /// Maximum lanes that are added for a long round trip. Each also raises `backlog_max` by one.
     pub extra_lanes_max: usize,
-    /// The number of leading ranges that are read first, sequentially and in key order.
+    /// The number of leading ranges that are read first. Each is complete before the next one starts.
     pub ordered_ranges: usize,
     /// The initial page size and concurrency.
     pub budget: PageBudget,
@@ -132,9 +135,9 @@ pub struct RangePage {
 #[derive(Debug)]
 pub struct Pager {
     options: PagerOptions,
-    /// Ranges that no lane has started: the ordered ones, and the others.
-    ordered: VecDeque<Part>,
-    parts: Parts,
+    /// The parts that no lane has started: a stage for each unfinished ordered range, and a last one for all others.
+    /// The lanes read the first stage.
+    stages: VecDeque<Parts>,
     lanes: Vec<Lane>,
     lanes_max: LaneLimit,
     sizer: PageSizer,
@@ -152,7 +155,6 @@ struct Lane {
     /// The unread rest of the part, including a page in flight.
     rest: Part,
     is_reading: bool,
-    is_ordered: bool,
     /// Keys per page. Each lane has its own limit, because value sizes differ between ranges.
     limit: i64,
     /// The expected size of the page in flight, in percent of a full one.
@@ -160,8 +162,8 @@ struct Lane {
 }
 
 impl Lane {
-    fn new(id: u64, rest: Part, is_ordered: bool, limit: i64) -> Self {
-        Lane { id, rest, is_reading: false, is_ordered, limit, load_percent: LOAD_FULL }
+    fn new(id: u64, rest: Part, limit: i64) -> Self {
+        Lane { id, rest, is_reading: false, limit, load_percent: LOAD_FULL }
     }
 }
 
@@ -172,31 +174,21 @@ impl Pager {
         if options.start_full {
             sizer.begin_full();
         }
-        let mut ranges = ranges.iter().cloned().map(Part::new);
-        let ordered: VecDeque<_> = ranges.by_ref().take(options.ordered_ranges).collect();
-        let mut parts = Parts::default();
+        let (ordered, others) = ranges.split_at(options.ordered_ranges.min(ranges.len()));
+        let mut stages: VecDeque<Parts> = ordered.iter().map(|range| Parts::of([Part::new(range.clone())])).collect();
         // Count the other ranges while they wait for the ordered ones.
-        ranges.for_each(|part| parts.add(if ordered.is_empty() { part } else { part.probed() }));
+        let others = others.iter().cloned().map(Part::new);
+        stages.push_back(Parts::of(others.map(|part| if ordered.is_empty() { part } else { part.probed() })));
         let lanes_max = LaneLimit::new(options.lanes, options.budget.lanes, options.extra_lanes_max);
-        Pager {
-            options,
-            ordered,
-            parts,
-            lanes: Vec::new(),
-            lanes_max,
-            sizer,
-            last_id: 0,
-            expected_keys: 0,
-            uses_streams: false,
-            chunks: 0,
-        }
+        let lanes = Vec::new();
+        Pager { options, stages, lanes, lanes_max, sizer, last_id: 0, expected_keys: 0, uses_streams: false, chunks: 0 }
     }
 
     /// The next request to send, if the limits allow one. Call it until it returns `None`.
     pub fn next_read(&mut self, backlog: Backlog) -> Option<(ReadId, ReadRange)> {
         self.last_id += 1;
         self.next_page(backlog).or_else(|| {
-            let range = self.parts.next_probe(self.last_id)?;
+            let range = self.stages.iter_mut().find_map(|parts| parts.next_probe(self.last_id))?;
             let request = ReadRange { range, limit: 1, keys_only: true, revision: self.options.revision };
             Some((ReadId { id: self.last_id, limit: 1, is_streamed: false }, request))
         })
@@ -208,13 +200,14 @@ impl Pager {
         if !page.is_chunk() {
             self.lanes_max.record_round_trip(took_ms);
         }
-        if let Some(part) = self.parts.take_probed(read.id) {
+        if let Some((stage, part)) = self.take_probed(read) {
             let keys = page.count.unsigned_abs();
+            let keys_max = self.part_keys_max(stage);
             self.expected_keys += if part.is_new { keys } else { 0 };
-            if part.is_new && self.should_stream(keys) {
-                self.parts.add(Part::counted(part.range, keys).streamed());
+            if part.is_new && keys > keys_max && self.can_stream() {
+                self.stages[stage].add(Part::counted(part.range, keys).streamed());
             } else {
-                self.parts.add_counted(part.range, &page, self.part_keys_max());
+                self.stages[stage].add_counted(part.range, &page, keys_max);
             }
             return None;
         }
@@ -224,7 +217,8 @@ impl Pager {
         self.lanes_max.record_transfer(bytes, took_ms);
         let index = self.lanes.iter().position(|lane| lane.id == read.id && lane.is_reading)?;
         self.sizer.record_page(&page, took_ms, self.options.page_bytes_max);
-        let Lane { id, rest: part, is_ordered, .. } = self.lanes.remove(index);
+        let Lane { id, rest: part, .. } = self.lanes.remove(index);
+        let is_ordered = self.is_ordered(0);
         let is_chunk = page.is_chunk();
         self.chunks += usize::from(is_chunk);
         let count = if is_chunk { part.keys().unwrap_or(0) } else { page.count.unsigned_abs() };
@@ -233,14 +227,15 @@ impl Pager {
         if let (Some(rest), Some(last)) = (page.rest(range.clone()), page.kvs.last()) {
             range.end = rest.start.clone();
             let left = count.saturating_sub(page.kvs.len() as u64);
-            let keys_max = self.part_keys_max();
+            let keys_max = self.part_keys_max(0);
             let mut rest = Part::counted(rest, left);
-            rest.is_streamed = is_chunk || (is_new && self.should_stream(left));
+            rest.is_streamed = is_chunk || (is_new && left > keys_max && self.can_stream());
             // A part that was already split needs twice as many keys to be split again, because the extra count
             // requests delay the start of new lanes.
-            let is_long = !is_ordered && !rest.is_streamed && left > keys_max * if is_new { 1 } else { 2 };
-            if !is_long || !self.parts.split_and_add(&rest.range, &last.key, left, keys_max) {
-                self.lanes.insert(index, Lane::new(id, rest, is_ordered, self.sizer.limit));
+            let is_long = !rest.is_streamed && left > keys_max * if is_new { 1 } else { 2 };
+            let may_split = is_long && (!is_ordered || self.options.lanes > 1);
+            if !may_split || !self.stages[0].split_and_add(&rest.range, &last.key, left, keys_max) {
+                self.lanes.insert(index, Lane::new(id, rest, self.sizer.limit));
             }
         }
         Some(RangePage { range, revision: page.read_at(self.options.revision), kvs: page.kvs, is_ordered })
@@ -303,17 +298,22 @@ impl Pager {
 
     /// Whether no request is in flight.
     pub fn is_idle(&self) -> bool {
-        !self.lanes.iter().any(|lane| lane.is_reading) && !self.parts.is_probing()
+        !self.lanes.iter().any(|lane| lane.is_reading) && !self.stages.iter().any(Parts::is_probing)
     }
 
     /// Whether every page has been returned.
     pub fn is_finished(&self) -> bool {
-        self.ordered.is_empty() && self.parts.is_empty() && self.lanes.is_empty() && self.is_idle()
+        self.stages.iter().all(Parts::is_empty) && self.lanes.is_empty()
+    }
+
+    /// Whether all pages of an ordered range have been returned, and the next range has not started.
+    pub fn has_ended_ordered_range(&self) -> bool {
+        self.is_ordered(0) && self.stages[0].is_empty() && self.lanes.is_empty()
     }
 
     /// Whether the page that covers `key` is still to be returned.
     pub fn is_unread(&self, key: &[u8]) -> bool {
-        self.is_requested(key) || self.ordered.iter().any(|part| part.range.contains(key)) || self.parts.contains(key)
+        self.is_requested(key) || self.stages.iter().any(|parts| parts.contains(key))
     }
 
     /// Whether the page that covers `key` may have been read already, by a request in flight or by an open stream.
@@ -331,8 +331,11 @@ impl Pager {
             return None;
         }
         // The caller may want to pause after the last page of an ordered range, before anything else is read.
-        let must_wait = backlog.has_ordered || self.lanes.iter().any(|lane| lane.is_ordered);
-        if self.lanes.iter().all(|lane| lane.is_reading) && !must_wait && !self.streams_saturate_link(lanes_max) {
+        while self.has_ended_ordered_range() && !backlog.has_ordered {
+            self.stages.pop_front();
+            self.sizer.forget_value_sizes();
+        }
+        if self.lanes.iter().all(|lane| lane.is_reading) && !self.streams_saturate_link(lanes_max) {
             self.open_lane();
         }
         let takes_chunk = backlog.pages <= STREAM_BACKLOG_MAX;
@@ -363,17 +366,21 @@ impl Pager {
 
     /// Starts the next part, if its size is known.
     fn open_lane(&mut self) {
-        let is_ordered = !self.ordered.is_empty();
-        let keys_max = self.part_keys_max() / PART_PAGES_MAX;
-        if let Some(rest) = self.ordered.pop_front().or_else(|| self.parts.take(keys_max)) {
+        let keys_max = self.part_keys_max(0) / PART_PAGES_MAX;
+        if let Some(rest) = self.stages[0].take(keys_max) {
             let limit = self.sizer.limit_at(&rest.last_seen_key);
-            self.lanes.push(Lane::new(self.last_id, rest, is_ordered, limit));
+            self.lanes.push(Lane::new(self.last_id, rest, limit));
         }
     }
 
+    /// Removes the part that a request probed, and returns it with its stage.
+    fn take_probed(&mut self, read: ReadId) -> Option<(usize, Part)> {
+        self.stages.iter_mut().enumerate().find_map(|(stage, parts)| Some((stage, parts.take_probed(read.id)?)))
+    }
+
     fn read_again(&mut self, read: ReadId) {
-        if let Some(part) = self.parts.take_probed(read.id) {
-            self.parts.add(part.probed());
+        if let Some((stage, part)) = self.take_probed(read) {
+            self.stages[stage].add(part.probed());
         }
         for lane in self.lanes.iter_mut().filter(|lane| lane.id == read.id) {
             // Lower this lane's own limit, because other lanes may raise the shared one again.
@@ -383,12 +390,18 @@ impl Pager {
         }
     }
 
-    /// Whether to stream a range. Never on a link that needs small pages, because the server chooses the chunk size.
-    fn should_stream(&self, keys: u64) -> bool {
-        self.uses_streams && keys > self.part_keys_max() && self.sizer.bytes() >= self.options.page_bytes_max
+    /// Whether to stream long ranges. Never on a link that needs small pages, because the server chooses the chunk size.
+    fn can_stream(&self) -> bool {
+        self.uses_streams && self.sizer.bytes() >= self.options.page_bytes_max
     }
 
-    fn part_keys_max(&self) -> u64 {
-        (PART_PAGES_MAX * self.sizer.target_limit.unsigned_abs()).max(PART_KEYS_MIN).min(self.options.part_keys_max)
+    fn is_ordered(&self, stage: usize) -> bool {
+        stage + 1 < self.stages.len()
+    }
+
+    fn part_keys_max(&self, stage: usize) -> u64 {
+        let keys_min =
+            if self.is_ordered(stage) && self.options.lanes > 1 { ORDERED_PART_KEYS_MIN } else { PART_KEYS_MIN };
+        (PART_PAGES_MAX * self.sizer.target_limit.unsigned_abs()).max(keys_min).min(self.options.part_keys_max)
     }
 }

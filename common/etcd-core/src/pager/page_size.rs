@@ -86,6 +86,13 @@ impl PageSizer {
         self.limit = self.cap();
     }
 
+    /// Starts again for another resource, whose values may be much larger or smaller. The target size stays.
+    pub(super) fn forget_value_sizes(&mut self) {
+        if self.recent_limits.is_some() {
+            *self = PageSizer::new(false, self.bytes);
+        }
+    }
+
     /// The limit for a lane that starts near `key`. An unseen resource starts small, because its values may be much
     /// larger.
     pub(super) fn limit_at(&self, key: &[u8]) -> i64 {

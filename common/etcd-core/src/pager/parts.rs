@@ -82,6 +82,12 @@ impl Part {
 }
 
 impl Parts {
+    pub(super) fn of(parts: impl IntoIterator<Item = Part>) -> Self {
+        let mut all = Parts::default();
+        parts.into_iter().for_each(|part| all.add(part));
+        all
+    }
+
     pub(super) fn add(&mut self, part: Part) {
         // Skip an empty part, because it would replace another part with the same start key.
         if part.range.contains(&part.range.start) {

@@ -28,7 +28,7 @@ pub(super) enum ValueAction {
     /// Write the value. The header is absent if it is not an object or cannot be decoded.
     Write(Option<Box<Header>>),
     /// Store the value as a waiting object.
-    Waits,
+    Waits(Option<Box<Header>>),
     /// The kind is paused, so the standby's value stays unchanged.
     Paused,
     /// The value is not synchronized, and any object under that key on the standby is local.
@@ -42,7 +42,7 @@ pub(super) enum ValueAction {
 #[derive(Debug)]
 pub(super) enum Change {
     Put(KeyValue, Option<Box<Header>>),
-    Wait(KeyValue),
+    Wait(KeyValue, Option<Box<Header>>),
     Delete(Bytes),
     Filtered,
     LeavesScope(KeyValue),
@@ -94,7 +94,7 @@ impl Classifier<'_> {
         };
         Ok(match action {
             ValueAction::Write(header) => Change::Put(kv, header),
-            ValueAction::Waits => Change::Wait(kv),
+            ValueAction::Waits(header) => Change::Wait(kv, header),
             // An earlier value may be waiting, and must not be activated. For example, the status of a GitOps object can
             // be the first sign that it installs the synchronizer.
             ValueAction::Filtered if decision == Decision::InScope && self.ctx.scope.is_deferred(&kv.key) => {
@@ -217,7 +217,8 @@ impl Classifier<'_> {
         };
         let waits =
             waits(&self.ctx.scope, &kv.key, header.as_ref()) || header.as_ref().is_some_and(waits_for_other_reason);
-        if waits { ValueAction::Waits } else { ValueAction::Write(header.map(Box::new)) }
+        let header = header.map(Box::new);
+        if waits { ValueAction::Waits(header) } else { ValueAction::Write(header) }
     }
 
     /// Whether a key is that of a CRD that waits. One that may become live does so after the copy, which moves its objects.

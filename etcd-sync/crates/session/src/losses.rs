@@ -287,7 +287,7 @@ impl LossCounter<'_> {
     /// Saves a surplus value, live or waiting, with the watched change that replaces it.
     pub(super) fn on_change(&mut self, change: &Change) -> Result<(), Ended> {
         if let Change::Put(KeyValue { key, .. }, _)
-        | Change::Wait(KeyValue { key, .. })
+        | Change::Wait(KeyValue { key, .. }, _)
         | Change::LeavesScope(KeyValue { key, .. })
         | Change::Delete(key) = change
             && self.tally.waiting.is_surplus(key)

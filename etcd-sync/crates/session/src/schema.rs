@@ -12,7 +12,7 @@ use super::output::{Output, ReadFor};
 use super::{Note, ReadFailure};
 
 /// CRDs per read. A CRD can be large.
-const CRDS_PER_READ: i64 = 20;
+pub(super) const CRDS_PER_READ: i64 = 20;
 
 /// Known and paused kinds.
 #[derive(Debug)]

@@ -34,7 +34,7 @@ impl CopyFindings {
                 Some(Write::Put { key: kv.key, value: kv.value })
             }
             // The origin of the live object is determined at the end of the sweep.
-            Change::Wait(kv) => Some(Write::Wait { key: kv.key, value: kv.value, live: LiveAction::Keep }),
+            Change::Wait(kv, _) => Some(Write::Wait { key: kv.key, value: kv.value, live: LiveAction::Keep }),
             Change::Delete(key) if self.leaving_scope.contains(&key) => {
                 shared.standby.delete_waiting(&shared.ctx.scope, key)
             }

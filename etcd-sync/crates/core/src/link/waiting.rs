@@ -47,33 +47,32 @@ pub enum WaitUntil {
 /// A kind whose objects may wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WaitingKind {
-    pub kind: &'static str,
     /// Relative to the Kubernetes prefix.
     pub directory: &'static str,
     pub until: WaitUntil,
 }
 
-pub const KINDS: [WaitingKind; 2] = [
+const KINDS: [WaitingKind; 2] = [
     // If its claim were deleted or replaced, the standby would release the volume, and destroy the real storage.
-    WaitingKind { kind: "PersistentVolume", directory: VOLUMES, until: WaitUntil::Promotion },
+    WaitingKind { directory: VOLUMES, until: WaitUntil::Promotion },
     // The standby's provisioner would create its own real volume for an unbound claim.
-    WaitingKind { kind: "PersistentVolumeClaim", directory: CLAIMS, until: WaitUntil::Bound },
+    WaitingKind { directory: CLAIMS, until: WaitUntil::Bound },
 ];
 
 const CALLING_KINDS: [WaitingKind; 4] = [
-    calling("Service", SERVICES),
-    calling("APIService", "apiregistration.k8s.io/apiservices/"),
-    calling("MutatingWebhookConfiguration", WEBHOOK_DIRECTORIES[0]),
-    calling("ValidatingWebhookConfiguration", WEBHOOK_DIRECTORIES[1]),
+    calling(SERVICES),
+    calling("apiregistration.k8s.io/apiservices/"),
+    calling(WEBHOOK_DIRECTORIES[0]),
+    calling(WEBHOOK_DIRECTORIES[1]),
 ];
 
-const fn calling(kind: &'static str, directory: &'static str) -> WaitingKind {
-    WaitingKind { kind, directory, until: WaitUntil::BackendRuns }
+const fn calling(directory: &'static str) -> WaitingKind {
+    WaitingKind { directory, until: WaitUntil::BackendRuns }
 }
 
 /// Placeholder for all deferred kinds. If their objects were live, the standby's controllers would repeat actions that
 /// the primary's controllers perform outside the cluster.
-static DEFERRED: WaitingKind = WaitingKind { kind: "", directory: "", until: WaitUntil::Deferred };
+static DEFERRED: WaitingKind = WaitingKind { directory: "", until: WaitUntil::Deferred };
 
 /// The kind of a key, if its objects may wait.
 pub fn kind_of(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
@@ -116,11 +115,6 @@ pub fn may_wait_in_directory(scope: &Scope, directory: &[u8]) -> bool {
 fn volume_kind(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
     let (_, relative) = scope.split(key).filter(|_| !scope.has_live_volumes())?;
     KINDS.iter().find(|kind| relative.starts_with(kind.directory.as_bytes()))
-}
-
-/// Whether objects of this kind may wait.
-pub fn may_wait(kind: &str) -> bool {
-    KINDS.iter().chain(&CALLING_KINDS).any(|waiting| waiting.kind == kind)
 }
 
 /// Whether the primary's object waits. An unreadable object (no header) waits if objects of its kind can.
@@ -172,6 +166,8 @@ pub struct Entry {
     pub created: StandbyRevision,
     /// The entry's `mod_revision` on the standby.
     pub changed: StandbyRevision,
+    /// The result of [`Waiting::examine`], or `false` before it.
+    pub is_lasting: bool,
 }
 
 impl Entry {
@@ -189,16 +185,28 @@ pub struct Waiting {
 impl Waiting {
     /// Adds a stored entry under the key of its object.
     pub fn insert(&mut self, key: &[u8], entry: &KeyValue) {
-        let KeyValue { value, create_revision: created, mod_revision: changed, .. } = entry;
-        let entry = Entry { hash: hash(value), created: StandbyRevision(*created), changed: StandbyRevision(*changed) };
+        let [created, changed] = [entry.create_revision, entry.mod_revision].map(StandbyRevision);
+        let entry = Entry { hash: hash(&entry.value), created, changed, is_lasting: false };
         self.entries.insert(Bytes::copy_from_slice(key), entry);
     }
 
     /// Records a value that was written at this revision of the standby.
     pub fn put(&mut self, key: &[u8], value: &[u8], revision: StandbyRevision) {
         let created = self.entries.get(key).map_or(revision, |entry| entry.created);
-        let entry = Entry { hash: hash(value), created, changed: revision };
+        let entry = Entry { hash: hash(value), created, changed: revision, is_lasting: false };
         self.entries.insert(Bytes::copy_from_slice(key), entry);
+    }
+
+    /// Records and returns whether a value waits for a reason that no change of its owners can end.
+    pub fn examine(&mut self, scope: &Scope, kinds: &Kinds, keyring: &Keyring, key: &[u8], value: &Bytes) -> bool {
+        let header = || crate::object::header(&keyring.decrypt(key, value).ok()?).ok();
+        let is_lasting = kind_of(scope, key).is_some()
+            || scope.definition_waits(key)
+            || header().is_some_and(|header| belongs_to_deferred(scope, kinds, key, &header));
+        if let Some(entry) = self.entries.get_mut(key) {
+            entry.is_lasting = is_lasting;
+        }
+        is_lasting
     }
 
     pub fn remove(&mut self, key: &[u8]) {

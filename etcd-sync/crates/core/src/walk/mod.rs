@@ -30,7 +30,7 @@ pub struct WalkOptions {
     pub lanes: usize,
     /// See [`PagerOptions::extra_lanes_max`].
     pub extra_lanes_max: usize,
-    /// Number of initial ranges that are walked sequentially, in one lane, before any other range.
+    /// Number of initial ranges that are walked first. Each is complete before the next one starts.
     pub ordered_ranges: usize,
     /// Initial page size and concurrency of the leading side.
     pub initial_budget: PageBudget,
@@ -143,7 +143,7 @@ impl Walk {
 
     /// The next read to start. Each lane has at most one read in flight on each side.
     pub fn next_read(&mut self) -> Option<(ReadTicket, ReadRange)> {
-        let concurrency = if self.backlog().has_ordered { 1 } else { self.lead.budget().lanes.min(FOLLOW_READS_MAX) };
+        let concurrency = self.lead.budget().lanes.min(FOLLOW_READS_MAX);
         let Some(lead) = self.lead_pages.iter_mut().take(concurrency).find(|lead| lead.follow_read.is_none()) else {
             return self.next_lead_read();
         };
@@ -255,6 +255,11 @@ impl Walk {
 
     pub fn finished(&self) -> bool {
         self.lead.is_finished() && self.lead_pages.is_empty()
+    }
+
+    /// Whether the chunk that was just returned is the last one of an ordered range.
+    pub fn has_ended_ordered_range(&self) -> bool {
+        self.lead.has_ended_ordered_range() && self.lead_pages.is_empty()
     }
 
     /// Whether the chunk that covers `key` is pending, and its leading side may already have been read.

@@ -48,6 +48,7 @@ proptest! {
         let mut seen_lead = Vec::new();
         let mut seen_follow = Vec::new();
         let mut steps = 0;
+        let mut ended = 0;
         let mut requested = VecDeque::new();
         loop {
             while let Some((ticket, read)) = walk.next_read() {
@@ -75,8 +76,10 @@ proptest! {
             };
             let Some(chunk) = walk.page(ticket, page) else { continue };
             // After the last chunk of an ordered range, none of its keys is pending.
-            if let Some(ended) = ranges.iter().take(ordered_ranges).find(|range| range.end == chunk.range.end) {
-                prop_assert!(lead.keys().all(|key| !ended.contains(key) || !walk.is_pending(key)));
+            if walk.has_ended_ordered_range() {
+                prop_assert!(ranges[ended].contains(&chunk.range.start));
+                prop_assert!(lead.keys().all(|key| !ranges[ended].contains(key) || !walk.is_pending(key)));
+                ended += 1;
             }
             for joined in join(chunk) {
                 match joined {
@@ -90,7 +93,7 @@ proptest! {
                 }
             }
         }
-        prop_assert!(walk.finished());
+        prop_assert!(walk.finished() && ended == ordered_ranges);
         if lanes == 1 {
             prop_assert!(seen_lead.is_sorted() && seen_follow.is_sorted());
         }
@@ -266,6 +269,38 @@ fn concurrency_drops_after_unexpectedly_large_pages() {
     // Allow one oversized round, because the walk cannot predict the first large values.
     let oversized_rounds = rounds.iter().filter(|&&bytes| bytes > LANES * PAGE_BYTES * 5 / 4).count();
     assert!(oversized_rounds <= 1, "bytes under way: {rounds:?}");
+}
+
+/// The ranges imitate volumes and CRDs. One page after the other, the CRDs would take 100 round trips.
+#[test]
+fn ordered_range_of_large_values_is_read_concurrently_with_its_own_page_size() {
+    let value = Bytes::from(vec![0; 100_000]);
+    let mut model = values(2_000, 200, 'a');
+    model.extend((0..1_000).map(|number| (format!("/r/b/widgets.group-{number}.io").into(), value.clone())));
+    let options =
+        WalkOptions { lanes: 9, ordered_ranges: 2, page_bytes_max: 1 << 20, ..WalkOptions::new(Side::Primary) };
+    let mut walk = Walk::new(&[KeyRange::prefix(b"/r/a/"), KeyRange::prefix(b"/r/b/")], options);
+    let mut rounds = 0;
+    let mut refused = 0;
+    while !walk.finished() {
+        let mut in_flight = Vec::new();
+        while let Some((ticket, read)) = walk.next_read() {
+            match ticket.side {
+                Side::Standby => drop(walk.page(ticket, serve(&Model::new(), &read, 1))),
+                Side::Primary => in_flight.push((ticket, serve(&model, &read, i64::MAX))),
+            }
+        }
+        rounds += 1;
+        for (ticket, page) in in_flight {
+            if page.size_bytes() > 3 << 20 {
+                refused += page.size_bytes();
+                walk.too_large(ticket);
+            } else {
+                walk.page(ticket, page);
+            }
+        }
+    }
+    assert!(rounds < 50 && refused < 11_000_000, "{rounds} rounds, {refused} bytes refused");
 }
 
 /// The cost of copying these keys if all reads in flight complete together: keys that etcd counts, probes, pages and

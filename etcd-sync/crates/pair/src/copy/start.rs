@@ -35,7 +35,7 @@ use crate::record::ledgers::{
     commit_log, damaged_keys, edited_keys, filtered_owners, finished_keys, local_keys, verify_witness,
 };
 use crate::record::snapshot::read_snapshot;
-use crate::record::waiting::waiting;
+use crate::record::waiting::examined;
 use crate::record::{history, identity, links};
 
 /// Minimum backlog, in revisions, for which the number of changes is estimated.
@@ -105,6 +105,7 @@ pub async fn gather(
     }
     let standby_keys =
         if carried.catch_up.changes(behind) >= backlog_min { Some(count(standby, scope).await?) } else { None };
+    let waiting = Box::pin(examined(standby, &keys, &guards.apply(scope), encryption, &carried.kinds)).await?;
     let standby_revision = record.revision;
     let target = standby.identity().await?;
     let paused = record.paused_kinds.clone();
@@ -124,7 +125,7 @@ pub async fn gather(
         edited_keys,
         damaged,
         finished,
-        waiting: waiting(standby, &keys, 0).await?,
+        waiting,
         // Use the record's revision, so that late writes of an abandoned copy count as newer.
         standby_revision,
         standby_cluster: target.cluster_id,

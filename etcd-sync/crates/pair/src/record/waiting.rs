@@ -1,11 +1,12 @@
 //! Reads the waiting objects of a standby.
 
 use common_etcd::{Error, Etcd};
+use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::link::waiting::{WAITING_KEYS_MAX, Waiting};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::content::CRDS;
+use etcd_sync_core::scope::content::{CRDS, Kinds};
 
 use crate::cluster::read::Scan;
 use crate::cluster::space::growth_by;
@@ -16,21 +17,41 @@ const CRDS_PAGE: i64 = 20;
 
 /// Reads the waiting objects at a revision (0: the newest), up to one page more than [`WAITING_KEYS_MAX`].
 pub async fn waiting(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<Waiting, Error> {
-    index(Scan::values(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE).at(revision), keys).await
+    index(Scan::values(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE).at(revision), keys, None).await
 }
 
 /// Like [`waiting`], as if all values were empty.
 pub async fn waiting_without_values(standby: &Etcd, keys: &StateKeys, revision: Revision) -> Result<Waiting, Error> {
-    index(Scan::keys(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE).at(revision), keys).await
+    index(Scan::keys(standby, [KeyRange::prefix(&keys.waiting_prefix)], PAGE).at(revision), keys, None).await
 }
 
-async fn index(mut pages: Scan<'_>, keys: &StateKeys) -> Result<Waiting, Error> {
+/// Like [`waiting`] at the newest revision, with each value [examined](Waiting::examine).
+pub async fn examined(
+    standby: &Etcd,
+    keys: &StateKeys,
+    scope: &Scope,
+    encryption: &Encryption,
+    kinds: &Kinds,
+) -> Result<Waiting, Error> {
+    let pages = Scan::objects(standby, encryption, [KeyRange::prefix(&keys.waiting_prefix)], PAGE);
+    index(pages, keys, Some((scope, kinds, encryption))).await
+}
+
+async fn index(
+    mut pages: Scan<'_>,
+    keys: &StateKeys,
+    examine: Option<(&Scope, &Kinds, &Encryption)>,
+) -> Result<Waiting, Error> {
     let mut waiting = Waiting::default();
     while waiting.len() <= WAITING_KEYS_MAX
         && let Some(page) = pages.next().await?
     {
         for kv in &page.kvs {
-            waiting.insert(&kv.key[keys.waiting_prefix.len()..], kv);
+            let key = &kv.key[keys.waiting_prefix.len()..];
+            waiting.insert(key, kv);
+            if let Some((scope, kinds, encryption)) = examine {
+                waiting.examine(scope, kinds, &encryption.keyring, key, &kv.value);
+            }
         }
     }
     Ok(waiting)

@@ -39,6 +39,7 @@ use self::release::OwnerReads;
 use self::send::Outbox;
 use super::classify::{ValueAction, member, take_page};
 use super::output::ReadFor;
+use super::schema::CRDS_PER_READ;
 use super::shared::Shared;
 use super::transition::{CopyFindings, NextStage};
 use super::{Ended, ReadFailure, SessionConfig};
@@ -84,8 +85,6 @@ pub(super) struct Copying {
     overlay: Overlay,
     reading: Reading,
     pages: Pages,
-    /// Ends of the ranges that must be on the standby before the next is begun.
-    barriers: Vec<Bytes>,
     newest_page: PrimaryRevision,
     /// All changes up to this revision are applied or buffered.
     applied_revision: PrimaryRevision,
@@ -138,7 +137,6 @@ impl Copying {
             overlay: Overlay::default(),
             reading: Reading::Both,
             pages: Pages::default(),
-            barriers: order::barriers(&shared.ctx.scope).into_iter().map(|range| range.end).collect(),
             newest_page: PrimaryRevision::ZERO,
             applied_revision: from - 1,
             apply_target_revision: None,
@@ -205,7 +203,6 @@ impl Copying {
         self.pages.add(chunk.range.clone(), PrimaryRevision(chunk.lead_revision));
         self.findings.key_sets.add(&chunk.range, &chunk.lead, shared.ctx.config.part_keys_max);
         let done = self.finish_read_ahead(&chunk);
-        let is_barrier = self.barriers.contains(&chunk.range.end);
         shared.loss_counter().on_surplus_waiting(&chunk.range, &chunk.lead)?;
         for joined in join(chunk) {
             match joined {
@@ -228,7 +225,7 @@ impl Copying {
                 }
             }
         }
-        if is_barrier {
+        if self.walk.has_ended_ordered_range() {
             self.outbox.enqueue_barrier();
             // A CRD or namespace with an owner is buffered, but must be written before its contents.
             self.release_due |= !self.families.is_empty();
@@ -253,7 +250,10 @@ impl Copying {
                 return Ok(());
             }
             ValueAction::Write(header) => header,
-            ValueAction::Waits => return self.on_waiting(shared, &kv, standby),
+            ValueAction::Waits(header) => {
+                self.ancestors.add(&kv.key, header.as_ref().map_or(&[], |header| &header.owners));
+                return self.on_waiting(shared, &kv, standby);
+            }
             ValueAction::LeavesScope if standby.is_some() => {
                 self.findings.leaving_scope.insert(Bytes::copy_from_slice(&kv.key));
                 return standby.map_or(Ok(()), |standby| shared.loss_counter().on_surplus(standby));
@@ -281,8 +281,6 @@ impl Copying {
     /// Queues a waiting value, unless the standby already has it. A live synchronized copy, left by an earlier release
     /// or from the cluster's time as primary, is deleted in the same write. The sweep classifies any other live object.
     fn on_waiting(&mut self, shared: &mut Shared, kv: &KeyValue, standby: Option<&KeyValue>) -> Result<(), Ended> {
-        let header = content::header(&shared.ctx.config.keyring, kv);
-        self.ancestors.add(&kv.key, header.as_ref().map_or(&[], |header| &header.owners));
         let live = match standby {
             Some(standby) if shared.standby.is_synchronized(&shared.ctx, Some(kv), standby) => LiveAction::Delete,
             // Delete even a local object. For example, the standby's own autoscaler would scale the copied workload.
@@ -374,8 +372,13 @@ impl Copying {
         let takes_chunks = self.reading != Reading::Primary && self.outbox.bytes() < PUTS_QUEUED_BYTES_MAX;
         let next = if takes_chunks { Walk::next_read } else { Walk::next_lead_read };
         while shared.pacing.reads.allows(shared.ctx.now.ms)
-            && let Some((ticket, request)) = next(&mut self.walk)
+            && let Some((ticket, mut request)) = next(&mut self.walk)
         {
+            // The walk does not know the size of CRDs before their first page, and etcd sends all of an oversized one.
+            if shared.ctx.scope.split(&request.range.start).is_some_and(|(_, start)| start == content::CRDS.as_bytes())
+            {
+                request.limit = request.limit.min(CRDS_PER_READ);
+            }
             shared.out.read(&shared.ctx, ticket.side, request, ReadFor::Walk(ticket));
         }
     }

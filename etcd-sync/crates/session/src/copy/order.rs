@@ -7,16 +7,11 @@ use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
 
 use crate::standby::StandbyState;
 
-/// The ranges that must be complete before the next one starts: volumes, CRDs, then namespaces. Volumes are first,
-/// because none may be live when its claim changes.
-pub(super) fn barriers(scope: &Scope) -> Vec<KeyRange> {
-    let volumes = if scope.has_live_volumes() { vec![] } else { scope.ranges_below(VOLUMES) };
-    [volumes, scope.ranges_below(CRDS), scope.ranges_below(NAMESPACES)].concat()
-}
-
-/// The ranges in the order of a copy, and the number of [`barriers`] at their start.
+/// The ranges in the order of a copy, and the number of those at their start that must be on the standby before the next
+/// one starts: volumes, CRDs, then namespaces. Volumes are first, because none may be live when its claim changes.
 pub(crate) fn ranges(scope: &Scope, standby: &StandbyState) -> (Vec<KeyRange>, usize) {
-    let first = barriers(scope);
+    let volumes = if scope.has_live_volumes() { vec![] } else { scope.ranges_below(VOLUMES) };
+    let first = [volumes, scope.ranges_below(CRDS), scope.ranges_below(NAMESPACES)].concat();
     let rest = standby.ranges(scope).into_iter().flat_map(|range| range.without(&first));
     (first.iter().cloned().chain(rest).collect(), first.len())
 }

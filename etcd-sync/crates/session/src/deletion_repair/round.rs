@@ -95,7 +95,7 @@ impl Round {
     fn on_primary_value(&mut self, classifier: &mut Classifier<'_>, key: Bytes, kv: KeyValue) -> Result<(), Ended> {
         let header = match classifier.classify_value(&kv)? {
             ValueAction::Write(header) => header,
-            ValueAction::Waits => {
+            ValueAction::Waits(_) => {
                 self.keys.entry(key).and_modify(|found| found.waits = Some(kv));
                 return Ok(());
             }

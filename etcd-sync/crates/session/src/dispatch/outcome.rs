@@ -21,34 +21,34 @@ impl Session {
             debug_assert!(false, "each request has only one response");
             return Ok(());
         };
+        let revision = StandbyRevision(reply.revision);
         if !reply.succeeded {
             let cause = shared.ctx.fence.diagnose(reply);
-            return self.on_refused_commit(id, cause, flight, StandbyRevision(reply.revision));
+            return self.on_refused_commit(id, cause, flight, revision);
         }
-        shared.pipeline.last_commit_revision =
-            shared.pipeline.last_commit_revision.max(StandbyRevision(reply.revision));
+        shared.pipeline.last_commit_revision = shared.pipeline.last_commit_revision.max(revision);
         shared.standby.origins.own.forget_until(shared.standby.checkpoint.seen);
-        shared.standby.origins.own.add(StandbyRevision(reply.revision));
-        shared.standby.origins.commit_log.release(id, Some(StandbyRevision(reply.revision)));
+        shared.standby.origins.own.add(revision);
+        shared.standby.origins.commit_log.release(id, Some(revision));
         shared.out.stats.transactions += 1;
         if let Stage::Sweeping(sweeping) = &mut self.stage {
-            sweeping.on_committed(&shared.ctx.scope, &shared.standby, flight.writes(), StandbyRevision(reply.revision));
+            sweeping.on_committed(&shared.ctx.scope, &shared.standby, flight.writes(), revision);
         }
         match flight {
             PendingCommit::Puts(puts) => {
                 shared.pacing.window.on_response(puts.sent_ms, shared.ctx.now.ms);
-                shared.repair().on_overwritten(&puts.writes, StandbyRevision(reply.revision));
-                shared.standby.on_applied(&shared.ctx.scope, &puts.writes, StandbyRevision(reply.revision));
+                shared.repair().on_overwritten(&puts.writes, revision);
+                shared.standby.on_applied(&shared.ctx, &shared.schema.kinds, &puts.writes, revision);
                 shared.out.count_writes(&shared.ctx, &puts.writes, PrimaryRevision::ZERO);
             }
             PendingCommit::Batch(batch) => {
                 let Batch { checkpoint, value, writes, purpose, txn, sent_ms, .. } = *batch;
                 shared.pipeline.fastest_commit_ms = shared.pipeline.fastest_commit_ms.min(shared.ctx.now.ms - sent_ms);
                 writes.iter().for_each(|write| shared.losses.forget(&shared.standby, write));
-                shared.repair().on_overwritten(&writes, StandbyRevision(reply.revision));
-                shared.standby.on_applied(&shared.ctx.scope, &writes, StandbyRevision(reply.revision));
+                shared.repair().on_overwritten(&writes, revision);
+                shared.standby.on_applied(&shared.ctx, &shared.schema.kinds, &writes, revision);
                 if matches!(purpose, Purpose::RepairDeletions | Purpose::DeleteConflicts) {
-                    shared.standby.on_deletions_recorded(&shared.ctx, &txn.success, StandbyRevision(reply.revision));
+                    shared.standby.on_deletions_recorded(&shared.ctx, &txn.success, revision);
                 }
                 shared.out.count_writes(&shared.ctx, &writes, checkpoint.revision);
                 match (&mut self.stage, purpose) {

@@ -22,7 +22,7 @@ use etcd_sync_core::link::ledger::{Ledger, LedgerPatch};
 use etcd_sync_core::link::provenance::{LOCAL_KEYS_MAX, Origin, OriginBounds};
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::too_large::TooLarge;
-use etcd_sync_core::link::waiting::{WAITING_KEYS_MAX, Waiting, kind_of, may_wait, volume_of};
+use etcd_sync_core::link::waiting::{WAITING_KEYS_MAX, Waiting, kind_of, volume_of};
 use etcd_sync_core::object::{Header, Owner};
 use etcd_sync_core::scope::content::Kinds;
 use etcd_sync_core::scope::{Scope, content};
@@ -50,7 +50,8 @@ pub(super) struct StandbyState {
     pub(super) finished: BTreeMap<Bytes, Finished>,
     /// Values that are stored below `waiting/` and are not live yet.
     pub(super) waiting: Waiting,
-    /// Keys that wait only because their owners wait, or because the standby has finished them.
+    /// Keys that wait only because their owners wait, or because the standby has finished them. Those of deferred owners
+    /// are omitted, because they cannot become live.
     pub(super) waiting_dependents: BTreeSet<Bytes>,
     /// Keys to check again: waiting dependents whose owners may be live now, and objects that have joined a workload
     /// cluster.
@@ -68,8 +69,10 @@ pub(super) struct StandbyState {
 impl StandbyState {
     /// Builds the state, moving the lists of keys out of `start`.
     pub(super) fn new(scope: &Scope, start: &mut Start, checkpoint: Checkpoint) -> Self {
-        let dependents: BTreeSet<Bytes> =
-            start.waiting.keys().filter(|key| kind_of(scope, key).is_none()).cloned().collect();
+        let may_become_live = |key: &&Bytes| {
+            kind_of(scope, key).is_none() && start.waiting.get(key).is_some_and(|entry| !entry.is_lasting)
+        };
+        let dependents: BTreeSet<Bytes> = start.waiting.keys().filter(may_become_live).cloned().collect();
         let mut ledger = Ledger::new(take(&mut start.local_keys));
         for claim in &start.own_claims {
             ledger.add(claim.clone(), StandbyRevision::ZERO, StandbyRevision::ZERO);
@@ -174,8 +177,7 @@ impl StandbyState {
     /// during a copy: the copy writes the object live, and the object starts to wait after the collector has deleted
     /// it.
     pub(super) fn waits_with_owners(&self, scope: &Scope, kinds: &Kinds, key: &Bytes, header: &Header) -> bool {
-        let may_wait = |owner: &Owner| may_wait(&owner.kind) || !self.waiting_dependents.is_empty();
-        if self.checkpoint.phase != Phase::Streaming || !header.owners.iter().any(may_wait) {
+        if self.checkpoint.phase != Phase::Streaming || header.owners.is_empty() {
             return false;
         }
         let waits = |owner: &Owner| {

@@ -10,6 +10,7 @@ use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::waiting::kind_of;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_core::scope::content::Kinds;
 
 use super::StandbyState;
 use crate::batch::{LiveAction, Write};
@@ -138,7 +139,7 @@ impl StandbyState {
     }
 
     /// Updates the state for a transaction that was applied at revision `written_at` of the standby.
-    pub(crate) fn on_applied(&mut self, scope: &Scope, writes: &[Write], written_at: StandbyRevision) {
+    pub(crate) fn on_applied(&mut self, ctx: &Context, kinds: &Kinds, writes: &[Write], written_at: StandbyRevision) {
         for write in writes {
             if self.changes_live(write) {
                 // The key is no longer local. The same transaction deleted its ledger entry.
@@ -151,17 +152,19 @@ impl StandbyState {
                     self.repairs.remove(write.key());
                 }
             }
-            self.update_waiting(scope, write, written_at);
+            self.update_waiting(ctx, kinds, write, written_at);
         }
     }
 
     /// Updates the waiting values for an applied write.
-    fn update_waiting(&mut self, scope: &Scope, write: &Write, written_at: StandbyRevision) {
+    fn update_waiting(&mut self, ctx: &Context, kinds: &Kinds, write: &Write, written_at: StandbyRevision) {
         match write {
             Write::Wait { key, value, .. } => {
                 self.waiting.put(key, value, written_at);
                 self.restored.mark_stale(key);
-                if kind_of(scope, key).is_none() {
+                if self.waiting.examine(&ctx.scope, kinds, &ctx.config.keyring, key, value) {
+                    self.waiting_dependents.remove(key);
+                } else {
                     self.waiting_dependents.insert(Bytes::copy_from_slice(key));
                     // The owner may have become live since the value was classified.
                     self.dependents_to_recheck.insert(Bytes::copy_from_slice(key));
@@ -172,7 +175,7 @@ impl StandbyState {
                 }
             }
             Write::Put { key, .. } | Write::Delete { key } | Write::DeleteWaiting { key } => {
-                let may_own = || self.waiting.contains(key) || kind_of(scope, key).is_some();
+                let may_own = || self.waiting.contains(key) || kind_of(&ctx.scope, key).is_some();
                 if matches!(write, Write::Put { .. }) && !self.waiting_dependents.is_empty() && may_own() {
                     let owned = self.waiting_dependents.iter().filter(|key| !self.finished.contains_key(*key));
                     self.dependents_to_recheck.extend(owned.cloned());

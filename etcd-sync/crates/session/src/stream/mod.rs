@@ -16,7 +16,7 @@ use etcd_sync_core::link::finished::Finished;
 use etcd_sync_core::link::provenance::{ForeignChange, Tracker};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::{Decision, content};
+use etcd_sync_core::scope::Decision;
 use etcd_sync_undo_log::ChangeKind;
 
 use self::audit::{Audit, Schedule};
@@ -199,11 +199,10 @@ impl Streaming {
                     }
                     Some(Write::Put { key: kv.key, value: kv.value })
                 }
-                Change::Wait(kv) => {
+                Change::Wait(kv, header) => {
                     shared.standby.check_collision(&scope, &kv.key, true)?;
-                    let header = content::header(&shared.ctx.config.keyring, &kv);
-                    self.brake.on_put(&shared.loss_policy(), &kv, header.as_ref());
-                    kind = kind_of_put(&kv, header.as_ref());
+                    self.brake.on_put(&shared.loss_policy(), &kv, header.as_deref());
+                    kind = kind_of_put(&kv, header.as_deref());
                     Some(wait(kv))
                 }
                 Change::Delete(key) => Some(Write::Delete { key }),

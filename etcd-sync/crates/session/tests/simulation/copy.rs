@@ -79,6 +79,18 @@ fn first_sync_reads_each_key_once_and_skips_pods_unless_a_rule_includes_them() {
 }
 
 #[test]
+fn dependent_of_a_deferred_owner_is_not_read_again() {
+    const OWNER: &str = "/registry/serviceaccounts/apps/web";
+    let mut pair = Pair::new(&ScopeConfig { deferred: vec!["serviceaccounts".into()], ..ScopeConfig::default() });
+    pair.primary.write(vec![object(OWNER, None, ""), object(MAP, Some(OWNER), "")]);
+    first_sync(&mut pair, |_, _, _| {});
+    assert!(pair.standby.get(&pair.keys().waiting_entry(MAP.as_bytes())).is_some());
+    (0..30).for_each(|_| pair.tick());
+    let is_read = |read: &Read| matches!(read, Read::Pending(_, request) if request.range.start == MAP);
+    assert!(!pair.daemon.reads.iter().any(|(_, read)| is_read(read)));
+}
+
+#[test]
 fn sweep_detects_different_keys_despite_an_equal_count() {
     const OWN: &str = "/registry/configmaps/apps/own";
     let mut pair = Pair::new(&ScopeConfig::default());
