@@ -47,6 +47,8 @@ pub struct Removal {
     pub removed: HashSet<Bytes>,
     /// The key gets the primary's value. Its object disappears if that has another UID.
     pub replaced: HashSet<Bytes>,
+    /// These keys were copied, but the primary no longer has them.
+    pub surplus: HashSet<Bytes>,
     /// The cluster was just demoted, and the pods end that the rules of the search's scope block.
     pub ends_pods: bool,
 }
@@ -86,7 +88,8 @@ impl Dependents<'_> {
         let local = local_keys(etcd, &self.pair.keys).await?;
         let bounds = record.origin_bounds(record.checkpoint.known().as_ref(), self.scope);
         let is_copy = |kv: &KeyValue| {
-            self.scope.decide_kv(kv) == Decision::InScope
+            !removal.surplus.contains(&kv.key)
+                && self.scope.decide_kv(kv) == Decision::InScope
                 && bounds.origin(local.contains(&kv.key), kv) == Origin::Synchronized
         };
         if !removal.ends_pods {

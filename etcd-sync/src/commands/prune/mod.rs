@@ -117,9 +117,10 @@ impl Operation for Prune<'_> {
             now_s: (now_ms().0 / 1_000).cast_signed(),
         };
         let candidates = read_candidates(pair, encryption, scope, &report).await?;
+        let surplus = candidates.iter().map(|candidate| candidate.key.clone()).collect();
         let plan = facts.plan.insert(PrunePlan::new(candidates, &options.selection, scope, at));
         let removed = plan.keys.iter().map(|row| row.candidate.key.clone()).collect();
-        let removal = Removal { removed, ..Removal::default() };
+        let removal = Removal { removed, surplus, ..Removal::default() };
         facts.dependents = Dependents { pair, scope, encryption }.without_copy(&removal).await?;
         plan.dependents = dependents::keys(&facts.dependents);
         let saved_growth = growth(plan.keys.iter().map(|row| row.candidate.size_bytes)) + growth_by(&facts.dependents);
