@@ -29,7 +29,7 @@ pub struct ScanOptions {
     /// The most keys in the first page of each range. Later pages hold about 1 MiB.
     pub limit: i64,
     pub keys_only: bool,
-    /// The revision to read at; 0 is the newest at each page.
+    /// The revision to read at; 0 is the newest at each page. A page may then be older than an earlier one.
     pub revision: Revision,
     /// Read the first pages with [`Etcd::read_many`], which suits many small ranges, but may omit leases.
     pub is_batched: bool,

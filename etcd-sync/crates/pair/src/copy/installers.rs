@@ -5,7 +5,6 @@ use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::installers::{DIRECTORIES, Installer};
-use futures_util::future::try_join_all;
 
 use crate::cluster::read::Scan;
 
@@ -13,10 +12,7 @@ use crate::cluster::read::Scan;
 const PAGE: i64 = 100;
 
 pub async fn read(etcd: &Etcd, scope: &Scope, encryption: &Encryption) -> Result<Vec<Installer>, Error> {
-    let ranges = DIRECTORIES.iter().flat_map(|directory| scope.ranges_below(directory));
+    let ranges = Vec::from_iter(DIRECTORIES.iter().flat_map(|directory| scope.ranges_below(directory)));
     let recognize = |stored: KeyValue| Installer::recognize(scope, &encryption.keyring, &stored);
-    let reads: Vec<_> =
-        ranges.map(|range| Scan::objects(etcd, encryption, [range], PAGE).filter_map(recognize)).collect();
-    let found: Vec<Vec<Installer>> = try_join_all(reads).await?;
-    Ok(found.concat())
+    Scan::objects(etcd, encryption, ranges, PAGE).filter_map(recognize).await
 }

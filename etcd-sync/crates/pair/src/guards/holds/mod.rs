@@ -205,13 +205,13 @@ fn changes_per_txn(fence: &[Compare], changes: &[Change]) -> usize {
 /// misses no change.
 pub async fn leases(etcd: &Etcd, scope: &Scope) -> Result<(BTreeSet<Bytes>, Revision), Error> {
     let mut keys = BTreeSet::new();
-    let mut revision = None;
+    let mut revision: Option<Revision> = None;
     let mut pages = Scan::keys(etcd, scope.lease_ranges(), PAGE);
     while keys.len() < LISTED_MAX
         && let Some(page) = pages.next().await?
     {
-        revision.get_or_insert(page.revision + 1);
+        revision = Some(revision.map_or(page.revision, |oldest| oldest.min(page.revision)));
         keys.extend(page.kvs.iter().map(|lease| Bytes::copy_from_slice(&lease.key)));
     }
-    Ok((keys, revision.unwrap_or(0)))
+    Ok((keys, revision.map_or(0, |oldest| oldest + 1)))
 }
