@@ -22,7 +22,7 @@ use tracing::info;
 use crate::cluster::read::{Scan, get_existing};
 use crate::guards::Guards;
 use crate::pair::Pair;
-use crate::record::ledgers::local_keys;
+use crate::record::ledgers::{entries_at, local_keys};
 use crate::record::snapshot::read_snapshot;
 use crate::saved::write::{SaveError, save_for_run};
 
@@ -96,7 +96,13 @@ impl Dependents<'_> {
             return self.without_copy_except(removal, is_copy).await;
         }
         let copied = |kv: KeyValue| is_copy(&kv).then(|| Bytes::copy_from_slice(&kv.key));
-        let copies: HashSet<Bytes> = self.list(etcd).filter_map(copied).await?;
+        let mut copies: HashSet<Bytes> = self.list(etcd).filter_map(copied).await?;
+        // The promotion has made the waiting copies live.
+        let promoted = record.promoted_at().map_or(0, |revision| revision.get());
+        match entries_at(etcd, &self.pair.keys.waiting_prefix, promoted).await {
+            Err(Error::Compacted { .. }) => {}
+            waited => copies.extend(waited?),
+        }
         self.without_copy_except(removal, |kv| copies.contains(&kv.key)).await
     }
 

@@ -64,6 +64,7 @@ impl Operation for Discard<'_> {
                 let found = rejoin.compare(&state.clusters, divergence, |key| {
                     tally.add(key, &divergence);
                     growth += growth_by(key.old.iter().filter(|_| tally.must_wait(key)));
+                    Ok(())
                 });
                 let found = found.await?;
                 Ok(Differences { copy_growth: found.copy_growth + growth, ..found })

@@ -74,7 +74,10 @@ impl Operation for RejoinCommand<'_> {
         let RejoinFacts { state, writes, leased, .. } = &mut facts;
         state.preflight = rejoin.read_preflight().await?;
         if state.preflight.is_none() {
-            let compare = rejoin.compare(&state.clusters, divergence, |key| writes.add(key, &divergence));
+            let compare = rejoin.compare(&state.clusters, divergence, |key| {
+                writes.add(key, &divergence);
+                Ok(())
+            });
             let changes = Box::pin(rejoin.read_changes(state, compare)).await?;
             state.changes = Some(changes);
             let found = leased_keys(&pair.standby, &config.scope, config.scope.plain_ranges()).await;

@@ -44,6 +44,7 @@ pub async fn check_data(config: &Config) -> Result<()> {
     if history.difference.is_none() && history.has_recorded_keys && discard.has_data(&discard.pair.primary).await? {
         return Ok(());
     }
-    let differences = discard.compare(&state.clusters, divergence, |_| ()).await?;
+    let differences = Box::pin(discard.compare(&state.clusters, divergence, |_| Ok(()))).await;
+    let differences = differences.context("the clusters cannot be compared")?;
     check_kept(&state.clusters, &differences, false).or_else(|refusal| refuse(UndoRefusal::OldPrimaryChanged(refusal)))
 }

@@ -159,7 +159,7 @@ impl<'a> Attempt<'a> {
         let mut file = backup.begin(clusters.old.id, from.get(), planned.to_save())?;
         // Start the watch before the first page, so that no later write is missed.
         let recorder = rejoin.record_writes(backup, clusters.old.id, from + 1);
-        let walked = rejoin.walk(clusters, planned.divergence, |one| {
+        let walked = rejoin.compare(clusters, planned.divergence, |one| {
             observe(one);
             if let Some(kv) = one.value_to_save() {
                 let is_discarded = terms.is_discard() && one.class != KeyClass::Dependent;

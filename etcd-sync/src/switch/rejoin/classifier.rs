@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use anyhow::Result;
 use common_etcd::Error;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::link::waiting::{CLAIMS, VOLUMES, Waiting, bound_claim, value_waits};
+use etcd_sync_core::link::waiting::{CLAIMS, VOLUMES, bound_claim, value_waits};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
@@ -60,16 +60,15 @@ impl Rejoin<'_> {
         } else {
             (LocalKeys::listed(HashSet::new()), LocalKeys::of(&clusters.new, ledger))
         };
-        let baseline = match earlier.filter(|earlier| earlier.filters_like(&old_kinds, &new_kinds)) {
-            Some(earlier) => earlier,
-            None if self.terms.is_discard() => Baseline::new(old_kinds, new_kinds, Waiting::default()),
-            None => match waiting(&pair.primary, &pair.keys, divergence.promoted.get()).await {
-                Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => {
-                    Baseline::new(old_kinds, new_kinds, Waiting::default())
-                }
-                waited => Baseline::new(old_kinds, new_kinds, waited?),
-            },
-        };
+        let mut baseline = Baseline::new(old_kinds, new_kinds);
+        if let Some(earlier) = earlier.filter(|earlier| earlier.filters_like(&baseline)) {
+            baseline = earlier;
+        } else if !self.terms.is_discard() {
+            match waiting(&pair.primary, &pair.keys, divergence.promoted.get()).await {
+                Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => {}
+                waited => baseline.waited = waited?,
+            }
+        }
         Ok(Classifier {
             configured: &config.scope,
             scope: clusters.rules.apply(&config.scope),

@@ -49,22 +49,9 @@ struct Comparison<'a> {
 }
 
 impl Rejoin<'_> {
-    /// Compares the clusters for a plan. `observe` is called for every key. Writes nothing.
+    /// Passes the classified keys of both clusters to `each`, and counts them. Writes nothing. After the first walk,
+    /// equal keys may have no values.
     pub async fn compare(
-        &self,
-        clusters: &Clusters,
-        divergence: Divergence,
-        mut observe: impl FnMut(&ClassifiedKey),
-    ) -> Result<Differences> {
-        let each = |one: &ClassifiedKey| {
-            observe(one);
-            Ok(())
-        };
-        Box::pin(self.walk(clusters, divergence, each)).await.context("the clusters cannot be compared")
-    }
-
-    /// Passes the classified keys of both clusters to `each`, and counts them. After the first walk, equal keys have no values.
-    pub(super) async fn walk(
         &self,
         clusters: &Clusters,
         divergence: Divergence,

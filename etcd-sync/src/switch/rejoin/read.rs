@@ -135,6 +135,7 @@ impl Rejoin<'_> {
         let rules = &state.clusters.rules;
         let operation = self.become_standby(rules);
         let ending_pods = ending_pods(&config.scope, pair, encryption, rules);
+        let compare = async { Box::pin(compare).await.context("the clusters cannot be compared") };
         let (differences, ending_pods, readers) = tokio::try_join!(compare, ending_pods, operation.readers())?;
         let backup =
             if state.run.last(Step::Save).is_some() { self.backup().with_unused_file() } else { self.backup() };

@@ -129,11 +129,6 @@ pub async fn saved_values(standby: &Etcd, keys: &StateKeys) -> Result<Vec<KeyVal
     values(standby, &keys.saved_prefix).await
 }
 
-/// The values that wait for the promotion, under their live keys.
-pub async fn waiting_values(standby: &Etcd, keys: &StateKeys) -> Result<Vec<KeyValue>, Error> {
-    values(standby, &keys.waiting_prefix).await
-}
-
 pub async fn values(standby: &Etcd, prefix: &Bytes) -> Result<Vec<KeyValue>, Error> {
     let scan = Scan::values(standby, [KeyRange::prefix(prefix)], VALUES_PAGE);
     scan.map(|kv| KeyValue { key: kv.key.slice(prefix.len()..), ..kv }).await

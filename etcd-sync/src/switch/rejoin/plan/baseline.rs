@@ -29,8 +29,8 @@ pub struct Baseline {
 }
 
 impl Baseline {
-    pub fn new(old_kinds: Kinds, new_kinds: Kinds, waited: Waiting) -> Baseline {
-        Baseline { old_kinds, new_kinds, waited, equal: HashMap::new(), unknown: 0 }
+    pub fn new(old_kinds: Kinds, new_kinds: Kinds) -> Baseline {
+        Baseline { old_kinds, new_kinds, waited: Waiting::default(), equal: HashMap::new(), unknown: 0 }
     }
 
     /// Whether so few of the new cluster's values are unknown that they should be read by their keys.
@@ -38,10 +38,10 @@ impl Baseline {
         !self.equal.is_empty() && self.unknown <= UNKNOWN_KEYS_MAX
     }
 
-    /// Whether the same objects are filtered with these facts.
-    pub fn filters_like(&self, old: &Kinds, new: &Kinds) -> bool {
+    /// Whether the same objects are filtered in both walks.
+    pub fn filters_like(&self, other: &Baseline) -> bool {
         let is_like = |a: &Kinds, b: &Kinds| a.platform == b.platform && a.filtered_owners == b.filtered_owners;
-        is_like(&self.old_kinds, old) && is_like(&self.new_kinds, new)
+        is_like(&self.old_kinds, &other.old_kinds) && is_like(&self.new_kinds, &other.new_kinds)
     }
 
     /// Adds the kinds that each cluster's version of a CRD defines.

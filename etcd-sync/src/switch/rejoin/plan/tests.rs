@@ -294,7 +294,7 @@ fn activation_is_no_write_of_the_new_primary() {
 
 #[test]
 fn equal_key_is_read_again_if_either_revision_differs() {
-    let mut baseline = Baseline::new(Default::default(), Default::default(), Waiting::default());
+    let mut baseline = Baseline::new(Default::default(), Default::default());
     let old = kv("a", 5, 90);
     let found = |class| ClassifiedKey { class, old: Some(old.clone()), is_hidden: true, ..ClassifiedKey::default() };
     baseline.record(&found(KeyClass::Same { later: false }), Some(20));
