@@ -57,20 +57,19 @@ impl PromotedPair<'_> {
     /// Reads the backends of the live and the waiting webhook configurations.
     pub(super) async fn backends(&self) -> Result<Vec<Backend>, Error> {
         let keyring = &self.encryption.keyring;
+        let live = WEBHOOK_DIRECTORIES.map(|directory| self.scope.ranges_below(directory)).concat();
+        let ranges = Vec::from_iter(live.into_iter().flat_map(|range| [self.keys.waiting_range(&range), range]));
         let mut webhooks = BTreeSet::new();
-        for prefix in self.scope.kubernetes_prefixes() {
-            for directory in WEBHOOK_DIRECTORIES {
-                for stored in self.live_and_waiting(&format!("{prefix}{directory}")).await? {
-                    let found = Webhook::all(keyring, &stored).into_iter();
-                    let relevant = found.filter(|webhook| webhook.admits_pods || webhook.may_refuse_backends());
-                    webhooks.extend(relevant.map(|webhook| (prefix, stored.key.clone(), webhook)));
-                }
-            }
+        for stored in self.with_live_keys(Scan::values(self.etcd, ranges, PAGE).map(|stored| stored).await?).await {
+            let Some((prefix, _)) = self.scope.split(&stored.key) else { continue };
+            let found = Webhook::all(keyring, &stored).into_iter();
+            let relevant = found.filter(|webhook| webhook.admits_pods || webhook.may_refuse_backends());
+            webhooks.extend(relevant.map(|webhook| (prefix.to_owned(), stored.key.clone(), webhook)));
         }
-        let new_backend = |(prefix, configuration, webhook): (&str, Bytes, Webhook)| Backend {
+        let new_backend = |(prefix, configuration, webhook): (String, Bytes, Webhook)| Backend {
             webhook,
             configuration,
-            prefix: prefix.to_owned(),
+            prefix,
             selector: Vec::new(),
             workloads: BTreeSet::new(),
         };
@@ -140,12 +139,6 @@ impl PromotedPair<'_> {
         let keys = backends.iter().map(Backend::service_key).flat_map(|key| [self.keys.waiting_entry(&key), key]);
         let found = self.with_live_keys(get_existing(self.etcd, keys.collect(), 0).await?).await;
         Ok(found.into_iter().map(|service| (service.key.clone(), service)).collect())
-    }
-
-    async fn live_and_waiting(&self, directory: &str) -> Result<Vec<KeyValue>, Error> {
-        let waiting = self.keys.waiting_entry(directory.as_bytes());
-        let ranges = [KeyRange::prefix(directory.as_bytes()), KeyRange::prefix(&waiting)];
-        Ok(self.with_live_keys(Scan::values(self.etcd, ranges, PAGE).map(|stored| stored).await?).await)
     }
 
     /// Gives waiting values their live keys, without which they cannot be decrypted.

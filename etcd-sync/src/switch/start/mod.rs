@@ -95,8 +95,8 @@ impl PromotedPair<'_> {
 
     /// Returns the namespaces that start first, or `None` if all may start now.
     async fn activate_objects(&self, done: &mut Activated) -> Result<Option<BTreeSet<String>>> {
-        let has_block = self.guards().has_whole_block().await?;
-        let was_staged = self.is_staged().await?;
+        let guards = self.guards();
+        let (has_block, was_staged) = tokio::try_join!(guards.has_whole_block(), self.is_staged())?;
         let backends = if has_block || was_staged { self.backends().await? } else { Vec::new() };
         let unserved = self.unserved(&backends).await?;
         if !unserved.is_empty() {
@@ -159,7 +159,7 @@ impl PromotedPair<'_> {
         Guards::new(self.etcd, &self.keys, self.encryption, &self.scope)
     }
 
-    async fn is_staged(&self) -> Result<bool> {
+    async fn is_staged(&self) -> Result<bool, common_etcd::Error> {
         Ok(self.etcd.get(&self.keys.staged_start).await?.0.is_some())
     }
 

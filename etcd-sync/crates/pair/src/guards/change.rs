@@ -13,7 +13,7 @@ use etcd_sync_core::scope::content::{self, NAMESPACES};
 use etcd_sync_core::scope::pods::{NamespaceOrigins, PodRules};
 use etcd_sync_model::snapshot::ClusterSnapshot;
 
-use super::pods::{may_be_same_object, namespaces};
+use super::pods::{is_same_object, may_be_same_object, namespaces};
 use super::{Guards, PAGE};
 use crate::cluster::read::Scan;
 
@@ -82,7 +82,7 @@ impl Survey<'_> {
             !is_own && !policies.is_empty() && !policies.iter().any(|policy| policy.has_name(name))
         };
         let (blocked, others): (Vec<_>, Vec<_>) = workloads.into_iter().partition(is_blocked);
-        for key in blocked.into_iter().chain(guards.pods(scope).copies(primary, others).await?) {
+        for key in blocked.into_iter().chain(guards.pods(scope).on_both(primary, others, is_same_object).await?) {
             let namespace = content::namespace_key(scope, &key).unwrap_or_default();
             origins.left_behind.insert(printable(&namespace), record.revision);
         }

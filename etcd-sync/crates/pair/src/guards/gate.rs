@@ -78,12 +78,10 @@ impl Guards<'_> {
 
     /// The ConfigMap that the API server wrote last in its own namespaces.
     async fn config_map_sample(&self, gate: Gate<'_>) -> Result<Option<KeyValue>, Error> {
-        let mut found = Vec::new();
-        for namespace in ["kube-public", "kube-system"] {
-            let range = KeyRange::prefix(format!("{}configmaps/{namespace}/", gate.prefix).as_bytes());
-            let request = ReadRange { range, limit: SAMPLES_MAX, keys_only: true, revision: 0 };
-            found.extend(self.etcd.read(request).await?.kvs);
-        }
+        let directory = |namespace| KeyRange::prefix(format!("{}configmaps/{namespace}/", gate.prefix).as_bytes());
+        let request = |range| ReadRange { range, limit: SAMPLES_MAX, keys_only: true, revision: 0 };
+        let requests = ["kube-public", "kube-system"].map(directory).map(request);
+        let found: Vec<KeyValue> = self.etcd.read_many(requests.into()).map_ok(|page| page.kvs).try_concat().await?;
         let Some(newest) = found.into_iter().max_by_key(|kv| kv.mod_revision) else { return Ok(None) };
         let (sample, _) = self.etcd.get(&newest.key).await?;
         self.encryption.unwrap_keys(sample.as_slice()).await;

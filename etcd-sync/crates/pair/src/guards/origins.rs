@@ -15,6 +15,7 @@ use etcd_sync_core::scope::pods::{ALL_WORKLOADS, NamespaceOrigins, NamespacePods
 use etcd_sync_core::scope::rules::SYSTEM_NAMESPACES;
 
 use super::holds::commit_each;
+use super::pods::is_same_object;
 use super::{GuardError, Guards, PAGE};
 use crate::cluster::read::{Scan, get_existing};
 
@@ -45,7 +46,7 @@ impl Guards<'_> {
     pub async fn scope_beside(&self, primary: &Etcd, scope: &Scope, rules: &PodRules) -> Result<Scope, Error> {
         let scope = self.scope_for(scope, rules).await?;
         let mut origins = scope.origins().clone();
-        let copies = self.pods(&scope).copies(primary, self.excluded_workloads(&scope).await?).await?;
+        let copies = self.pods(&scope).on_both(primary, self.excluded_workloads(&scope).await?, is_same_object).await?;
         for namespace in BTreeSet::from_iter(copies.iter().filter_map(|key| content::namespace_key(&scope, key))) {
             let (_, revision) = self.etcd.get(&namespace).await?;
             origins.left_behind.insert(printable(&namespace), StandbyRevision(revision));
@@ -101,14 +102,12 @@ impl Guards<'_> {
     /// The revision at which the oldest workload of each Namespace was created.
     async fn oldest_workloads(&self, scope: &Scope) -> Result<HashMap<String, StandbyRevision>, Error> {
         let mut oldest = HashMap::new();
-        let mut pages = self.workloads(scope);
-        while let Some(page) = pages.next().await? {
-            for kv in page.kvs {
-                let Some(namespace) = content::namespace_key(scope, &kv.key) else { continue };
-                let known = oldest.entry(printable(&namespace)).or_insert(StandbyRevision::MAX);
-                *known = StandbyRevision(kv.create_revision).min(*known);
-            }
-        }
+        let add = |kv: KeyValue| {
+            let Some(namespace) = content::namespace_key(scope, &kv.key) else { return };
+            let known = oldest.entry(printable(&namespace)).or_insert(StandbyRevision::MAX);
+            *known = StandbyRevision(kv.create_revision).min(*known);
+        };
+        self.workloads(scope).for_each_unordered(add).await?;
         Ok(oldest)
     }
 }

@@ -22,7 +22,7 @@ use super::PAGE;
 use crate::cluster::read::Scan;
 use crate::pair::Pair;
 
-pub(super) use self::own::may_be_same_object;
+pub(super) use self::own::{is_same_object, may_be_same_object};
 pub use self::waking::Waker;
 
 /// The keys that are listed at once. Their values arrive in the bounded rounds of [`Etcd::get_many`].

@@ -64,11 +64,6 @@ impl Pods<'_> {
         Ok(workloads.into_iter().filter(|(_, key)| replaced.contains(key)).map(|(namespace, _)| namespace).collect())
     }
 
-    /// Selects the keys whose objects are known to be copies.
-    pub(in crate::guards) async fn copies(&self, primary: &Etcd, keys: Vec<Bytes>) -> Result<HashSet<Bytes>, Error> {
-        self.on_both(primary, keys, is_same_object).await
-    }
-
     /// Selects the keys that both clusters have, and whose headers match.
     pub(in crate::guards) async fn on_both(
         &self,
@@ -128,7 +123,8 @@ impl Pods<'_> {
     }
 }
 
-fn is_same_object(headers: &Headers) -> bool {
+/// Whether the standby's object is known to be a copy.
+pub(in crate::guards) fn is_same_object(headers: &Headers) -> bool {
     matches!(headers, (Some(own), Some(other)) if own.uid == other.uid)
 }
 
