@@ -143,16 +143,9 @@ impl ObjectReader<'_> {
     /// Reads all planned resources together. More than their first values are read only if those leave a doubt.
     async fn samples(self, plan: &WriteBackPlan) -> Result<Vec<Sample>, Error> {
         let sample = |kv: &KeyValue| Sample::of(self.scope, &self.encryption.keyring, kv);
-        let mut samples = Vec::new();
-        let mut ranges = Vec::new();
-        for (range, is_whole) in plan.needed_ranges(self.scope) {
-            if is_whole {
-                read_values(self.etcd, self.encryption, vec![range], usize::MAX, |kv| samples.push(sample(&kv)))
-                    .await?;
-            } else {
-                ranges.push(range);
-            }
-        }
+        let (whole, mut ranges) = plan.needed_ranges(self.scope);
+        let mut samples: Vec<Sample> =
+            Scan::objects(self.etcd, self.encryption, whole, VALUES_PAGE).map(|kv| sample(&kv)).await?;
         for limit in [FIRST_SAMPLES, SAMPLES_MAX - FIRST_SAMPLES] {
             let request = |range: &KeyRange| ReadRange { range: range.clone(), limit, keys_only: true, revision: 0 };
             let pages: Vec<_> = self.etcd.read_many(ranges.iter().map(request).collect()).try_collect().await?;
@@ -187,23 +180,4 @@ pub async fn load_object(encryption: &Encryption, key: &Bytes, value: &Blob) -> 
     let kv = key_value(key, &value.load()?);
     encryption.unwrap_keys(std::slice::from_ref(&kv)).await;
     Ok(kv)
-}
-
-/// Passes on the values of ranges with their data keys unwrapped, until a page reaches `limit`.
-pub async fn read_values(
-    etcd: &Etcd,
-    encryption: &Encryption,
-    ranges: Vec<KeyRange>,
-    limit: usize,
-    mut each: impl FnMut(KeyValue),
-) -> Result<(), Error> {
-    let mut scan = Scan::objects(etcd, encryption, ranges, VALUES_PAGE);
-    let mut read = 0;
-    while read < limit
-        && let Some(page) = scan.next().await?
-    {
-        read += page.kvs.len();
-        page.kvs.into_iter().for_each(&mut each);
-    }
-    Ok(())
 }

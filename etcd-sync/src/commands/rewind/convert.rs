@@ -12,18 +12,19 @@ use etcd_sync_core::scope::directory::keys_omit_group;
 use etcd_sync_core::scope::readable::check_readable;
 use etcd_sync_model::recovery::adjust::Adjustment;
 use etcd_sync_model::recovery::object;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::spool::Spool;
 
 use super::flags::RestoreArgs;
 use super::snapshot::OpenSnapshot;
 use crate::output::refuse;
 use crate::write_back::plan::{Candidate, Origin, SnapshotValue};
-use crate::write_back::read::read_values;
 
 /// The resources that are searched for a data key, after the value's own.
 const USUALLY_ENCRYPTED: [&[u8]; 3] = [b"secrets", b"configmaps", b"namespaces"];
 /// The number of values that are read from each of them.
 const SEARCHED_VALUES: usize = 500;
+const VALUES_PAGE: i64 = 32;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -126,16 +127,19 @@ impl<'a> Converter<'a> {
     /// Finds a recent live value of this plugin. Like the API server, the restore derives each value's key from its seed.
     async fn find_kms_sample(&self, number: usize, key: &[u8]) -> Result<Option<KeyValue>> {
         let Some((prefix, own)) = object::resource(&self.snapshot.scope, key) else { return Ok(None) };
-        let mut newest: Option<KeyValue> = None;
+        let is_of_plugin =
+            |kv: &KeyValue| self.live.keyring.key_use(&kv.key, &kv.value).is_some_and(|it| it.number == number);
+        let mut newest = None;
         for directory in [own].into_iter().chain(USUALLY_ENCRYPTED) {
-            let keep_newest = |kv: KeyValue| {
-                let is_of_plugin = self.live.keyring.key_use(&kv.key, &kv.value).is_some_and(|it| it.number == number);
-                if is_of_plugin && newest.as_ref().is_none_or(|known| known.mod_revision < kv.mod_revision) {
-                    newest = Some(kv);
-                }
-            };
             let range = KeyRange::prefix(&[prefix.as_bytes(), directory, b"/"].concat());
-            read_values(self.etcd, self.live, vec![range], SEARCHED_VALUES, keep_newest).await?;
+            let mut pages = Scan::objects(self.etcd, self.live, [range], VALUES_PAGE);
+            let mut read = 0;
+            while read < SEARCHED_VALUES
+                && let Some(page) = pages.next().await?
+            {
+                read += page.kvs.len();
+                newest = page.kvs.into_iter().filter(is_of_plugin).chain(newest).max_by_key(|kv| kv.mod_revision);
+            }
         }
         Ok(newest)
     }

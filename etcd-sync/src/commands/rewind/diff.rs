@@ -26,9 +26,6 @@ use crate::write_back::source::SnapshotFacts;
 
 /// The time limit for finding a minimal diff of one object. After it, a longer diff is accepted.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
-/// The live values are read in batches, so that no request is open while a pager blocks the output.
-const BATCH_KEYS_MAX: usize = 1_000;
-const BATCH_BYTES_MAX: usize = 8 << 20;
 const KEYS_PAGE: i64 = 2_000;
 const CREATED_SHOWN: usize = 20;
 const UNREADABLE: &str = "the primary cannot be read";
@@ -61,16 +58,16 @@ pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
         ..DiffReport::default()
     };
     let keys = values.keys();
-    for batch in batches(&values, &keys) {
-        let live = etcd.get_many(Vec::from_iter(batch.iter().cloned()), 0).try_collect::<Vec<_>>();
-        for (key, live) in batch.iter().zip(live.await.context(UNREADABLE)?) {
-            values.encryption.unwrap_keys(live.as_slice()).await;
-            let earlier = values.get(key).await?;
-            if is_compared(&values, &earlier) {
-                report.add(key, values.viewer(options).compare(&earlier, live.as_ref()), options);
-            } else {
-                report.cluster_local += 1;
-            }
+    // Each round of reads ends before its values are yielded, so no request is open while a pager blocks the output.
+    let mut present = etcd.get_many(keys.iter().copied().cloned(), 0);
+    for key in &keys {
+        let live = present.try_next().await.context(UNREADABLE)?.flatten();
+        values.encryption.unwrap_keys(live.as_slice()).await;
+        let earlier = values.get(key).await?;
+        if is_compared(&values, &earlier) {
+            report.add(key, values.viewer(options).compare(&earlier, live.as_ref()), options);
+        } else {
+            report.cluster_local += 1;
         }
     }
     if values.snapshot().is_some() {
@@ -78,23 +75,6 @@ pub(super) async fn run(config: &Config, options: &ViewArgs) -> Result<Ending> {
     }
     let outcome = CommandOutcome::success_if(report.deleted + report.changed == 0 && !values.is_incomplete);
     Ok(Ending::new(report, Ok(outcome)))
-}
-
-/// Groups the keys by the sizes of their earlier values.
-fn batches(values: &EarlierValues, keys: &[&Bytes]) -> Vec<Vec<Bytes>> {
-    let mut batches: Vec<Vec<Bytes>> = Vec::new();
-    let mut bytes = 0;
-    for &key in keys {
-        bytes += values.size(key);
-        match batches.last_mut() {
-            Some(last) if last.len() < BATCH_KEYS_MAX && bytes <= BATCH_BYTES_MAX => last.push(key.clone()),
-            _ => {
-                batches.push(vec![key.clone()]);
-                bytes = values.size(key);
-            }
-        }
-    }
-    batches
 }
 
 /// A snapshot's pods and events would bury the other differences, so they are compared only on request.

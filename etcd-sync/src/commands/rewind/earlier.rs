@@ -56,7 +56,10 @@ impl EarlierValues {
     pub(super) async fn read(config: &Config, target: Option<&Target>, options: &ViewArgs) -> Result<EarlierValues> {
         let values = Box::pin(EarlierValues::read_source(config, target, &options.source)).await?;
         values.notes.iter().for_each(|note| remark(&labelled("NOTE: ", note)));
-        let bytes: usize = values.keys().into_iter().map(|key| values.size(key)).sum();
+        let bytes: usize = match &values.values {
+            Values::Snapshot(_, index) => index.values().map(|location| location.bytes).sum(),
+            Values::Offered(offered) => offered.values().map(Blob::size).sum(),
+        };
         if values.keys().is_empty() {
             return refuse(EarlierValueRefusal::NoMatch);
         }
@@ -71,14 +74,6 @@ impl EarlierValues {
         match &self.values {
             Values::Snapshot(_, index) => index.keys().collect(),
             Values::Offered(offered) => offered.keys().collect(),
-        }
-    }
-
-    /// The stored size of the value of one of the [`Self::keys`].
-    pub(super) fn size(&self, key: &Bytes) -> usize {
-        match &self.values {
-            Values::Snapshot(_, index) => index[key].bytes,
-            Values::Offered(offered) => offered[key].size(),
         }
     }
 

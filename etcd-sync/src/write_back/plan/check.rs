@@ -94,12 +94,13 @@ impl WriteBackPlan {
         keys
     }
 
-    /// The range of each planned resource, and whether all of its values are needed.
-    pub fn needed_ranges(&self, scope: &Scope) -> Vec<(KeyRange, bool)> {
+    /// The ranges of the planned resources: those that are needed whole, and those of which a sample is enough.
+    pub fn needed_ranges(&self, scope: &Scope) -> (Vec<KeyRange>, Vec<KeyRange>) {
         let resources: BTreeSet<_> = self.planned().filter_map(|item| resource(scope, &item.earlier.key)).collect();
         let range =
             |(prefix, directory): (&str, &[u8])| KeyRange::prefix(&[prefix.as_bytes(), directory, b"/"].concat());
-        resources.into_iter().map(|resource| (range(resource), resource.1 == SERVICES)).collect()
+        let (services, others): (Vec<_>, Vec<_>) = resources.into_iter().partition(|resource| resource.1 == SERVICES);
+        (services.into_iter().map(range).collect(), others.into_iter().map(range).collect())
     }
 
     /// The ranges of the claims that go with a namespace for which the plan must wait, whether they are selected or not.

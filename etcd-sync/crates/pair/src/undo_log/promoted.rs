@@ -6,7 +6,7 @@ use common_etcd::Etcd;
 use common_runtime::clock::now_ms;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
-use etcd_sync_core::etcd::request::{Op, ReadRange, Txn};
+use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::state::{ROLE_PRIMARY, StateKeys};
 use etcd_sync_core::revision::StandbyRevision;
@@ -20,7 +20,7 @@ use crate::cluster::history_size;
 use crate::cluster::read::Scan;
 use crate::cluster::space::{SpaceBudget, growth, growth_by};
 
-/// Segment keys that get the lease at once.
+/// The parts in the first page.
 const PARTS_PAGE: i64 = 16;
 
 /// The maximum number of revisions that are added to the log after a promotion. A longer history stays unstored, because
@@ -95,7 +95,7 @@ async fn attach_lease(etcd: &Etcd, keys: &StateKeys, seconds: u64) -> Result<(),
     if !Scan::keys(etcd, [range.clone()], KEYS_PAGE).any(|kv| kv.lease == 0).await? {
         return Ok(());
     }
-    let mut pages = etcd.pages(ReadRange { range, limit: PARTS_PAGE, keys_only: false, revision: 0 });
+    let mut pages = Scan::values(etcd, [range], PARTS_PAGE);
     let space = SpaceBudget::new(etcd);
     let mut lease = 0;
     while let Some(mut page) = pages.next().await? {
