@@ -7,7 +7,6 @@ use std::time::Duration;
 use common_etcd::{Error, Etcd, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue};
-use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::default_namespace::{
     DEFAULT_NAMESPACE, DefaultObjects, built_in_directories, is_undecided, may_be_application,
 };
@@ -16,7 +15,6 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::pair::Pair;
-use futures_util::TryStreamExt;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -24,7 +22,8 @@ use tracing::debug;
 use crate::record::store;
 
 const KEYS_PAGE: i64 = 5_000;
-const VALUES_PAGE: i64 = 200;
+/// The first pages of all resources are read together, so they are small.
+const VALUES_PAGE: i64 = 10;
 /// The pause after an update is this multiple of its time, within the limits.
 const PAUSE_FACTOR: u32 = 20;
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -77,26 +76,20 @@ impl DefaultObjectTracker {
         let scope = &*self.scope;
         let mut found = DefaultObjects::default();
         if is_undecided(scope) {
-            let mut pages = Scan::objects(primary, encryption, used_ranges(primary, scope).await?, VALUES_PAGE);
-            while let Some(page) = pages.next().await? {
-                page.kvs.iter().for_each(|kv| found.add(scope, &encryption.keyring, kv));
-            }
+            let objects = Scan::objects(primary, encryption, namespace_ranges(primary, scope).await?, VALUES_PAGE);
+            objects.for_each_unordered(|kv| found.add(scope, &encryption.keyring, &kv)).await?;
         }
         Ok(found)
     }
 }
 
-/// The namespace's range of each resource that counts, and that has an object there.
-async fn used_ranges(primary: &Etcd, scope: &Scope) -> Result<Vec<KeyRange>, Error> {
+/// The namespace's range of each resource that counts.
+async fn namespace_ranges(primary: &Etcd, scope: &Scope) -> Result<Vec<KeyRange>, Error> {
     let directory_of = |crd: KeyValue| {
         let (plural, group) = scope.object_key(&crd.key)?.name.split_once('.')?;
         Some(format!("{group}/{plural}/"))
     };
     let custom: Vec<String> = Scan::keys(primary, scope.ranges_below(CRDS), KEYS_PAGE).filter_map(directory_of).await?;
     let directories = built_in_directories().map(String::from).chain(custom);
-    let ranges: Vec<KeyRange> =
-        directories.flat_map(|directory| scope.ranges_below(&format!("{directory}{DEFAULT_NAMESPACE}/"))).collect();
-    let first_key = |range: &KeyRange| ReadRange { range: range.clone(), limit: 1, keys_only: true, revision: 0 };
-    let pages: Vec<Page> = primary.read_many(ranges.iter().map(first_key).collect()).try_collect().await?;
-    Ok(ranges.into_iter().zip(pages).filter(|(_, page)| !page.kvs.is_empty()).map(|(range, _)| range).collect())
+    Ok(directories.flat_map(|directory| scope.ranges_below(&format!("{directory}{DEFAULT_NAMESPACE}/"))).collect())
 }

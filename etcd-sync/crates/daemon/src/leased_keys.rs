@@ -13,8 +13,8 @@ use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::cluster::listing::{LEASED_KEYS_MAX, leased_keys};
-use etcd_sync_pair::cluster::read::get_existing;
 use etcd_sync_pair::pair::Pair;
+use futures_util::TryStreamExt;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
@@ -27,8 +27,6 @@ const START_POLL: Duration = Duration::from_millis(100);
 /// The pause after a failed attempt is this multiple of its time, within the limits.
 const RETRY_FACTOR: u32 = 50;
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(3_600);
-/// The number of listed keys that are read again at once.
-const REREAD_KEYS: usize = 100;
 
 /// The leased keys of one session. Clones share their state.
 #[derive(Clone)]
@@ -120,14 +118,12 @@ impl LeasedKeyTracker {
         self.lock().is_truncated |= listed.len() >= LEASED_KEYS_MAX;
         listed.iter().for_each(|key| self.lock().insert(key, Origin::Listing));
         // The watch may have shown the end of a key before the key was added, so read each one again.
-        for keys in listed.chunks(REREAD_KEYS) {
-            let mut current = get_existing(&pair.primary, keys.to_vec(), 0).await?;
-            current.retain(|kv| self.scope.is_leased_plain_key(kv));
+        let mut current = pair.primary.get_many(listed.clone(), 0);
+        for key in &listed {
+            let is_leased = current.try_next().await?.flatten().is_some_and(|kv| self.scope.is_leased_plain_key(&kv));
             let mut state = self.lock();
-            for key in keys.iter().filter(|key| current.iter().all(|kv| kv.key != **key)) {
-                if state.keys.get(key) == Some(&Origin::Listing) {
-                    state.keys.remove(key);
-                }
+            if !is_leased && state.keys.get(key) == Some(&Origin::Listing) {
+                state.keys.remove(key);
             }
         }
         Ok(())

@@ -10,6 +10,11 @@ pub(super) async fn store(standby: &Etcd, fence: &Fence, key: &Bytes, value: Opt
     if standby.get(key).await?.0.map(|kv| kv.value) == value {
         return Ok(true);
     }
+    write(standby, fence, key, value).await
+}
+
+/// Like [`store`], without reading the key first.
+pub(super) async fn write(standby: &Etcd, fence: &Fence, key: &Bytes, value: Option<Bytes>) -> Result<bool, Error> {
     let change = match value {
         Some(value) => Op::Put { key: key.clone(), value, lease: 0 },
         None => Op::Delete { key: key.clone() },

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use common_etcd::Etcd;
 use etcd_sync_config::ApiServers;
-use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::read_back::{ReadBack, Unreadable};
 use etcd_sync_core::object::encryption::Keyring;
@@ -20,6 +20,7 @@ use tracing::{debug, error, info, warn};
 
 use self::listing::Lister;
 use super::health::Health;
+use super::record;
 
 /// Polling interval for the end of the copy and for new encryption keys.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,7 +46,7 @@ impl Reader {
     pub async fn run(self, begins_with_copy: bool) {
         if begins_with_copy {
             // The copy invalidates the stored result.
-            self.write(Op::Delete { key: self.fence.keys.read_back.clone() }).await;
+            self.write(None).await;
             self.health.set(|state| state.unreadable = None);
         }
         while !self.health.read(|state| state.is_streaming()) {
@@ -121,8 +122,7 @@ impl Reader {
             ReadBack { at_ms: previous.at_ms, objects: previous.objects, ..found.clone() } != *previous
         };
         if previous.is_none_or(is_new) {
-            let value = serde_json::to_vec(&found).unwrap_or_default().into();
-            self.write(Op::Put { key: self.fence.keys.read_back.clone(), value, lease: 0 }).await;
+            self.write(Some(serde_json::to_vec(&found).unwrap_or_default().into())).await;
         }
         found
     }
@@ -136,9 +136,8 @@ impl Reader {
     }
 
     /// Writes only if this replica is still the leader and the cluster is still a standby.
-    async fn write(&self, change: Op) {
-        let compares = self.fence.leads_standby();
-        if let Err(error) = self.standby.txn(Txn { compares, success: vec![change], failure: vec![] }).await {
+    async fn write(&self, value: Option<Bytes>) {
+        if let Err(error) = record::write(&self.standby, &self.fence, &self.fence.keys.read_back, value).await {
             debug!(%error, "cannot record the result of the read check on the standby's API server");
         }
     }

@@ -5,9 +5,9 @@ mod sightings;
 use std::cell::Cell;
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
-use etcd_sync_core::etcd::request::{Op, Txn};
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::silence::PrimarySilence;
 use etcd_sync_pair::pair::Pair;
@@ -19,6 +19,7 @@ use tracing::debug;
 use self::sightings::Sightings;
 use super::health::Health;
 use super::quota::QuotaReserve;
+use super::record;
 
 /// The pause between two probes of a silent site.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -99,9 +100,8 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
 
     /// Rewrites the record while the silence lasts, and removes it when the silence ends.
     async fn publish(&self, fence: &Fence, observed: &Cell<Option<(ClusterId, Silence)>>) -> ! {
-        let key = &fence.keys.primary_silence;
         // An earlier leader may have left its record.
-        self.write(fence, Op::Delete { key: key.clone() }).await;
+        self.write(fence, None).await;
         let mut written_at: Option<Instant> = None;
         let mut sightings = Sightings::default();
         loop {
@@ -126,9 +126,9 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
                     let silent_ms = sightings.limit(silence.length(), silence.until).as_millis() as u64;
                     let probed = self.config.primary_addresses();
                     let value = PrimarySilence { format: PrimarySilence::FORMAT, primary, silent_ms, probed }.encode();
-                    self.write(fence, Op::Put { key: key.clone(), value, lease: 0 }).await;
+                    self.write(fence, Some(value)).await;
                 }
-                None if written_at.take().is_some() => self.write(fence, Op::Delete { key: key.clone() }).await,
+                None if written_at.take().is_some() => self.write(fence, None).await,
                 _ => {}
             }
         }
@@ -148,9 +148,8 @@ impl<P: SilenceProbe> SilenceRecorder<'_, P> {
     }
 
     /// After a failed write the record no longer changes, so no later failover credits it.
-    async fn write(&self, fence: &Fence, change: Op) {
-        let txn = Txn { compares: fence.leads_standby(), success: vec![change], failure: vec![] };
-        if let Err(error) = self.pair.standby.txn(txn).await {
+    async fn write(&self, fence: &Fence, value: Option<Bytes>) {
+        if let Err(error) = record::write(&self.pair.standby, fence, &fence.keys.primary_silence, value).await {
             debug!(%error, "cannot record the primary's silence");
         }
     }

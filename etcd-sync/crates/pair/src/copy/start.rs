@@ -8,7 +8,6 @@ use common_etcd::{Error, Etcd, WatchMessage};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, Revision};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::paused::Skew;
 use etcd_sync_core::link::role::Role;
@@ -227,8 +226,7 @@ async fn estimate_changes(primary: &Etcd, scope: &Scope, head: Revision, known: 
 async fn count(etcd: &Etcd, scope: &Scope) -> Result<u64, Error> {
     let mut keys = 0;
     for prefix in scope.ranges() {
-        let request = ReadRange { range: prefix.clone(), limit: 1, keys_only: true, revision: 0 };
-        keys += etcd.read(request).await?.count.unsigned_abs();
+        keys += etcd.count(prefix).await?.0.unsigned_abs();
     }
     Ok(keys)
 }
