@@ -28,24 +28,27 @@ pub async fn visit_families(
     is_wanted: impl Fn(&[u8]) -> bool,
     mut visit: impl FnMut(&KeyValue) -> bool,
 ) -> Result<(), Error> {
-    let mut families: BTreeMap<Bytes, Vec<Bytes>> = BTreeMap::new();
+    // Each family's start, and its suffixes with a slash after each. That takes far less memory than its keys.
+    let mut families: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
     let add = |pod: KeyValue| {
         if is_wanted(&pod.key) {
-            let key = Bytes::copy_from_slice(&pod.key);
-            families.entry(key.slice(..family_of(&key).len())).or_default().push(key);
+            let start = family_of(&pod.key);
+            let suffixes = families.entry(start.to_vec()).or_default();
+            suffixes.extend_from_slice(&pod.key[start.len()..]);
+            suffixes.push(b'/');
         }
     };
     Scan::keys(etcd, ranges, KEYS_PAGE).for_each_unordered(add).await?;
 
-    let firsts = Vec::from_iter(families.values().map(|keys| keys[0].clone()));
+    let firsts = Vec::from_iter(families.iter().map(|(start, suffixes)| keys_of(start, suffixes).swap_remove(0)));
     let mut firsts = etcd.get_many(firsts, 0);
     let mut others = Vec::new();
-    for keys in families.into_values() {
+    for (start, suffixes) in families {
         let first = firsts.try_next().await?.flatten();
         encryption.unwrap_keys(first.as_slice()).await;
         // A pod that was deleted meanwhile says nothing about its family.
         if first.as_ref().is_none_or(&mut visit) {
-            others.extend(keys.into_iter().skip(1));
+            others.extend(keys_of(&start, &suffixes).into_iter().skip(1));
         }
     }
     let mut others = etcd.get_many(others, 0);
@@ -56,6 +59,11 @@ pub async fn visit_families(
         }
     }
     Ok(())
+}
+
+fn keys_of(start: &[u8], suffixes: &[u8]) -> Vec<Bytes> {
+    let suffixes = suffixes[..suffixes.len() - 1].split(|&byte| byte == b'/');
+    suffixes.map(|suffix| Bytes::from([start, suffix].concat())).collect()
 }
 
 /// The start that a pod's key shares with its family.
