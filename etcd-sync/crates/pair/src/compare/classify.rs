@@ -164,8 +164,8 @@ impl<'a> KeyClassifier<'a> {
         let on_primary = primary.is_some();
         let is_live = live.is_some();
         let waits = waiting.is_some();
-        let orphan = is_orphan
-            .then(|| KeyComparison::Differs(Difference::Surplus(SurplusReason::Orphan), ValueDetails::default()));
+        let orphan =
+            is_orphan.then(|| KeyComparison::Differs(Difference::Surplus(SurplusReason::Orphan), Box::default()));
         // An object without data must not take the place of a waiting one. Any other stays beside it.
         let standby = if self.scope.is_removable(key) { live.or(waiting) } else { waiting.or(live) };
         let verdict = match self.scope.in_scope(key).then(|| self.classify(key, primary, standby)) {
@@ -285,7 +285,7 @@ impl<'a> KeyClassifier<'a> {
         let too_large = refused.map(|value| value.len() as u64);
         let applied = self.revisions.applied;
         let is_lag = primary.as_ref().zip(applied).is_some_and(|(kv, applied)| kv.mod_revision > applied.get());
-        Some(KeyComparison::Differs(found, ValueDetails { object, undecryptable, too_large, is_lag }))
+        Some(KeyComparison::Differs(found, Box::new(ValueDetails { object, undecryptable, too_large, is_lag })))
     }
 
     /// Returns the known kinds, with those of all the primary's CRDs.

@@ -32,7 +32,7 @@ pub use super::check_error::CheckError;
 /// Maximum number of differences that are verified. Any others are only counted.
 const SUSPECTS_MAX: usize = LISTED_KEYS_MAX;
 
-/// Maximum number of differing, waiting or filtered keys that an incremental comparison tracks.
+/// Maximum number of differing or filtered keys that an incremental comparison tracks, beside the waiting ones.
 pub const TRACKED_KEYS_MAX: usize = 30_000;
 
 /// Decides, without the values, whether the primary's and the standby's version of a key are known to be equal.
@@ -139,10 +139,11 @@ impl Pair {
             let ComparisonRun { revisions, revision_pairs: moments, metadata, .. } = run;
             let report = comparison
                 .report(ComparedAt { revision_pairs: moments, ..revisions.compared_at(metadata.changed, began) });
-            let is_complete = report.unproved == 0 && incremental.tracked_keys().len() < TRACKED_KEYS_MAX;
+            let is_complete =
+                report.unproved == 0 && incremental.tracked_keys().len() < TRACKED_KEYS_MAX + metadata.waiting.len();
             let base = inconclusive_if(revisions.basis != Basis::Checkpoint, "no synchronizer was streaming")
                 .and(if moments > 1 { Err(FollowError::Interrupted) } else { Ok(()) })
-                .and(inconclusive_if(!is_complete, "too many keys differ, wait or are filtered"))
+                .and(inconclusive_if(!is_complete, "too many keys differ or are filtered"))
                 .map(|()| Baseline { incremental, revisions, metadata, deep: options.deep });
             return Ok((report, base));
         }
@@ -307,14 +308,14 @@ impl ComparisonRun<'_> {
                     matches!(suspect.difference, Difference::Mismatched(_)) || self.mismatched.contains(&suspect.key);
                 let classifier = KeyClassifier { deep: self.options.deep || may_differ, ..self.classifier() };
                 let Some(classified) = classifier.next(&mut reads, &suspect.key).await? else { return Ok(false) };
-                if incremental.tracked_keys().len() < TRACKED_KEYS_MAX {
+                if incremental.tracked_keys().len() < TRACKED_KEYS_MAX + self.metadata.waiting.len() {
                     incremental.set(suspect.key.clone(), Some(classified.clone()));
                 }
                 match classified.verdict {
                     KeyComparison::Same => {}
                     KeyComparison::OutOfScope => comparison.out_of_scope(suspect, scope),
                     KeyComparison::Differs(difference, checked) => {
-                        comparison.confirm(&Suspect { key: suspect.key.clone(), difference }, scope, checked)
+                        comparison.confirm(&Suspect { key: suspect.key.clone(), difference }, scope, *checked)
                     }
                 }
             }

@@ -222,8 +222,8 @@ impl Follower {
             }
         }
         inconclusive_if(
-            incremental.tracked_keys().len() > TRACKED_KEYS_MAX,
-            "too many keys differ, wait or are filtered",
+            incremental.tracked_keys().len() > TRACKED_KEYS_MAX + metadata.waiting.len(),
+            "too many keys differ or are filtered",
         )?;
         self.update_kinds(encryption).await;
         self.update_workload_clusters(encryption).await;

@@ -19,7 +19,8 @@ pub enum KeyComparison {
     Same,
     /// Filtered by content.
     OutOfScope,
-    Differs(Difference, ValueDetails),
+    /// The details are boxed, because most tracked keys only wait.
+    Differs(Difference, Box<ValueDetails>),
 }
 
 /// A key that was read on both sides.
@@ -111,7 +112,11 @@ impl IncrementalComparison {
             comparison.counts.of(scope, key).add(delta(*on_primary), delta(*is_live || *waits));
             match verdict {
                 KeyComparison::Differs(difference, details) => {
-                    comparison.confirm(&Suspect { key: key.clone(), difference: *difference }, scope, details.clone());
+                    comparison.confirm(
+                        &Suspect { key: key.clone(), difference: *difference },
+                        scope,
+                        ValueDetails::clone(details),
+                    );
                 }
                 KeyComparison::Same if *waits => comparison.found.waiting.add(|_| printable(key).into()),
                 KeyComparison::Same | KeyComparison::OutOfScope => {}
