@@ -10,11 +10,14 @@ use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_undo_log::{Assembler, Blob, Ending, GapReason, Recorder};
 
-use super::{KEYS_PAGE, LogError, local_keys};
+use super::{LogError, local_keys};
 use crate::cluster::headroom;
 use crate::cluster::history_size;
 use crate::cluster::read::{Scan, get_at};
 use crate::spool::Spool;
+
+/// Entries of the ledger in the first page.
+const KEYS_PAGE: i64 = 2_000;
 
 /// The uncompressed size at which the entries from the history are compressed.
 const SEGMENT_BYTES: usize = 4 << 20;

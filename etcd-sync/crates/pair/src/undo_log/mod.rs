@@ -11,12 +11,13 @@ mod write;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WatchError, WriteError};
-use etcd_sync_core::etcd::kv::{KeyRange, Revision};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
+use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::state::BadRecord;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_undo_log::{Head, LogKeys, Reach, Unreadable};
 
-use crate::cluster::read::{Scan, get_at};
+use crate::cluster::read::get_at;
 use crate::cluster::space::NoSpace;
 
 pub use self::foreign::{ForeignChanges, ForeignWatch};
@@ -28,8 +29,8 @@ pub use self::spans::{AllSpans, load_all};
 pub(crate) use self::write::apply_all;
 pub use self::write::{NewSegment, clear, commit, delete_keys};
 
-/// Segment keys read at once.
-const KEYS_PAGE: i64 = 2_000;
+/// Segment keys listed at once. The limit never grows, because etcd before 3.7 loads their values, of up to 60 KiB each.
+const PARTS_LISTED: i64 = 256;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -66,5 +67,17 @@ pub async fn read_head(standby: &Etcd, keys: &LogKeys, revision: Revision) -> Re
 
 /// Lists the keys of all segments at a revision (0: the newest).
 pub async fn segment_keys(standby: &Etcd, keys: &LogKeys, revision: Revision) -> Result<Vec<Bytes>, Error> {
-    Scan::keys(standby, [KeyRange::prefix(&keys.segments_prefix)], KEYS_PAGE).at(revision).map(|kv| kv.key).await
+    Ok(list_parts(standby, keys, revision).await?.into_iter().map(|kv| kv.key).collect())
+}
+
+async fn list_parts(standby: &Etcd, keys: &LogKeys, revision: Revision) -> Result<Vec<KeyValue>, Error> {
+    let mut parts = Vec::new();
+    let mut rest = Some(KeyRange::prefix(&keys.segments_prefix));
+    while let Some(range) = rest {
+        let page =
+            standby.read(ReadRange { range: range.clone(), limit: PARTS_LISTED, keys_only: true, revision }).await?;
+        rest = page.rest(range);
+        parts.extend(page.kvs);
+    }
+    Ok(parts)
 }

@@ -15,7 +15,7 @@ use etcd_sync_undo_log::{Blob, Ending, GapReason, LogKeys, Retention, Unreadable
 
 use super::history::record_since;
 use super::write::{NewSegment, apply_all, commit};
-use super::{KEYS_PAGE, LogError, read_head, segment_keys};
+use super::{LogError, list_parts, read_head};
 use crate::cluster::history_size;
 use crate::cluster::read::Scan;
 use crate::cluster::space::{SpaceBudget, growth, growth_by};
@@ -34,7 +34,8 @@ pub async fn expire_after_window(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scop
     let Some(role) = role.filter(|role| role.value == ROLE_PRIMARY) else { return Ok(()) };
     let log_keys = LogKeys::new(keys);
     let Some(stored) = read_head(etcd, &log_keys, revision).await? else { return Ok(()) };
-    let (segments, _) = stored.head.sort_keys(&log_keys, &segment_keys(etcd, &log_keys, revision).await?);
+    let parts = list_parts(etcd, &log_keys, revision).await?;
+    let (segments, _) = stored.head.sort_keys(&log_keys, &Vec::from_iter(parts.iter().map(|kv| kv.key.clone())));
     let mut log = Retention::new(stored.head.clone(), segments);
     let last = end_span(etcd, keys, scope, &mut log, StandbyRevision(role.mod_revision)).await?;
     if let Some(last) = &last {
@@ -52,6 +53,9 @@ pub async fn expire_after_window(etcd: &Etcd, keys: &StateKeys, scope: &Arc<Scop
         if commit(etcd, &log_keys, (&head, stored.revision), last.as_ref(), txn).await?.is_none() {
             return Ok(());
         }
+    }
+    if last.is_none() && parts.iter().all(|kv| kv.lease != 0) {
+        return Ok(());
     }
     let expires_ms = head.ended.last().and_then(|ended| ended.expires_ms).unwrap_or(UnixMs::ZERO);
     attach_lease(etcd, keys, expires_ms.ms_since(now_ms()) / 1_000 + 1).await
@@ -92,9 +96,6 @@ async fn end_span(
 
 async fn attach_lease(etcd: &Etcd, keys: &StateKeys, seconds: u64) -> Result<(), LogError> {
     let range = KeyRange::prefix(&LogKeys::new(keys).segments_prefix);
-    if !Scan::keys(etcd, [range.clone()], KEYS_PAGE).any(|kv| kv.lease == 0).await? {
-        return Ok(());
-    }
     let mut pages = Scan::values(etcd, [range], PARTS_PAGE);
     let space = SpaceBudget::new(etcd);
     let mut lease = 0;
