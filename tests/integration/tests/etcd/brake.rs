@@ -153,10 +153,14 @@ async fn namespace_deletion_waits_for_approval() -> Result<()> {
     assert_eq!(groups, expected.map(|(group, keys)| (group.to_owned(), keys)));
     let standby_namespace = link.standby.get(namespace).await?.context("it stays")?;
     assert!(standby_namespace.value == object(namespace, false), "the mark was written");
+    // A paused leader keeps reading the last value that it has copied.
+    daemon.terminate(WAIT_TIMEOUT).await?;
     let before = link.primary.sent_bytes().await?;
     let plan = link.run("accept", &["--dry-run", "--primary-compression=none"]).await?;
     let sent = link.primary.sent_bytes().await? - before;
     ensure!(plan.contains_text("1501 keys (deleted)") && (sent as usize) < unaffected.len(), "{sent} bytes: {plan:?}");
+    daemon = link.daemon(&[])?;
+    await_brake(&link, &daemon, "1501 keys of this standby").await?;
 
     // After the approval, delete the namespace's contents, and replace the leader partway through.
     assert_eq!(run_accept(&link).await?, 1501);
