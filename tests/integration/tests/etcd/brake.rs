@@ -153,7 +153,7 @@ async fn namespace_deletion_waits_for_approval() -> Result<()> {
     assert_eq!(groups, expected.map(|(group, keys)| (group.to_owned(), keys)));
     let standby_namespace = link.standby.get(namespace).await?.context("it stays")?;
     assert!(standby_namespace.value == object(namespace, false), "the mark was written");
-    // A paused leader keeps reading the last value that it has copied.
+    // The paused leader compares the clusters too, to see whether it may release the brake.
     daemon.terminate(WAIT_TIMEOUT).await?;
     let before = link.primary.sent_bytes().await?;
     let plan = link.run("accept", &["--dry-run", "--primary-compression=none"]).await?;
