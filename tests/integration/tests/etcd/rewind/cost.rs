@@ -90,6 +90,12 @@ async fn no_command_holds_all_deleted_values_in_memory() -> Result<()> {
     let items = Vec::from_iter((0..=RECORDS).map(record));
     let (link, _daemon, to) = link_after_deletions(&items, RECORDS).await?;
     await_stored(&link).await?;
+    // Watches on the standby also deliver the log's own writes. Move the cursor and the checkpoint past those.
+    await_stored(&link).await?;
+    let (key, value) = item("/registry/configmaps/shop/later".into(), "new");
+    link.primary.put(key, value).await?;
+    link.await_caught_up(WAIT_TIMEOUT).await?;
+    await_stored(&link).await?;
     let before = link.standby.sent_bytes().await?;
     let shown = rewind(&link, "show", &[&to, "--name=sh.helm.release.v1.app-5.v1", "--show-values"]).await?;
     let sent = (link.standby.sent_bytes().await? - before) as usize;
