@@ -1,6 +1,7 @@
 //! `--follow-roles`: one configuration serves both directions.
 
 use anyhow::{Context, Result, ensure};
+use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::daemon::{Daemon, Output, run_command_with};
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
@@ -91,6 +92,17 @@ impl Fixture {
     async fn revisions(&self) -> Result<[i64; 2]> {
         Ok([self.a().revision().await?, self.b().revision().await?])
     }
+
+    /// The number of writes to the promoted cluster `b` after a revision, without the monitor's sightings of its rival.
+    async fn writes_besides_sightings(&self, after: i64) -> Result<i64> {
+        let (client, key) = (self.b().client(), &self.link.keys.primary_sighting);
+        let mut writes = 0;
+        for revision in after + 1..=self.b().revision().await? {
+            let sighting = client.read(ReadRange::single(key.clone(), true, revision)).await?.kvs.pop();
+            writes += i64::from(sighting.is_none_or(|kv| kv.mod_revision != revision));
+        }
+        Ok(writes)
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,11 +121,12 @@ async fn two_primaries_pause_replication_and_direction_survives_daemon_restarts(
     services.await_pause(TWO_PRIMARIES).await?;
     await_true("the election is empty", WAIT_TIMEOUT, || async { Ok(pair.link.candidates().await?.is_empty()) })
         .await?;
-    let before = pair.revisions().await?;
+    let [a_before, b_before] = pair.revisions().await?;
     services.stop().await?;
     let services = pair.start(&FOLLOW)?;
     services.await_pause(TWO_PRIMARIES).await?;
-    ensure!(pair.revisions().await? == before, "a paused program wrote to a cluster");
+    let writes = [pair.a().revision().await? - a_before, pair.writes_besides_sightings(b_before).await?];
+    ensure!(writes == [0, 0], "a paused program wrote to a cluster: {writes:?}");
 
     let output = pair.rejoin(&FOLLOW, "a").await?;
     ensure!(output.contains_text(&format!("Promoted: {} (--standby-endpoints)", pair.b().endpoint(0))), "{output:?}");
