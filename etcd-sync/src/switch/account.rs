@@ -148,7 +148,7 @@ async fn present_keys(Pair { standby, keys, .. }: &Pair, check: &CheckRecord) ->
 async fn read_ledgers(Pair { standby, keys, .. }: &Pair) -> Result<Ledgers> {
     let mut ledgers = Ledgers::default();
     let ranges = [&keys.local_prefix, &keys.edited_prefix].map(|prefix| KeyRange::prefix(prefix));
-    Scan::values(standby, ranges, PAGE).for_each_unordered(|entry| ledgers.add(keys, &entry)).await?;
+    Scan::values(standby, ranges, PAGE).for_each(|entry| ledgers.add(keys, &entry)).await?;
     for (key, entry) in saved_entries(standby, keys).await? {
         ledgers.reverted.extend(entry.marker.map(|_| key.clone()));
         ledgers.saved.extend((!entry.is_from_installation).then_some(key));

@@ -77,7 +77,7 @@ impl DefaultObjectTracker {
         let mut found = DefaultObjects::default();
         if is_undecided(scope) {
             let objects = Scan::objects(primary, encryption, namespace_ranges(primary, scope).await?, VALUES_PAGE);
-            objects.for_each_unordered(|kv| found.add(scope, &encryption.keyring, &kv)).await?;
+            objects.for_each(|kv| found.add(scope, &encryption.keyring, &kv)).await?;
         }
         Ok(found)
     }

@@ -98,8 +98,8 @@ async fn count_objects(
         let plain = encryption.keyring.decrypt(&kv.key, &kv.value).unwrap_or_default();
         found.add_live_object(scope.profiles(), &kv.key, &name, &plain);
     };
-    Scan::keys(standby, ranges(false), PAGE).for_each_unordered(&mut add).await?;
-    Scan::objects(standby, encryption, ranges(true), PAGE).for_each_unordered(&mut add).await?;
+    Scan::keys(standby, ranges(false), PAGE).for_each(&mut add).await?;
+    Scan::objects(standby, encryption, ranges(true), PAGE).for_each(&mut add).await?;
     let mut unknown: BTreeSet<String> =
         samples.iter().filter_map(|sample| without_profile(scope, sample.key.as_bytes())).collect();
     if !unknown.is_empty() && !scope.pod_rules().runs_all() {

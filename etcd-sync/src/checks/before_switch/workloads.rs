@@ -152,7 +152,7 @@ async fn read_objects(primary: Objects<'_>, standby: Objects<'_>) -> Result<Work
             fact.add_pod(&encryption.keyring, &stored);
         }
     };
-    Scan::objects(etcd, encryption, ranges.unexplained, PAGE).for_each_unordered(add).await?;
+    Scan::objects(etcd, encryption, ranges.unexplained, PAGE).for_each(add).await?;
     let lacks_owner = |stored: &KeyValue| !fact.add_pod(&encryption.keyring, stored);
     visit_families(etcd, encryption, ranges.others, is_wanted, lacks_owner).await?;
     // Sort as the keys do, because a review names the whole list.

@@ -112,7 +112,7 @@ impl VolumeReader<'_> {
     }
 
     async fn for_each(self, etcd: &Etcd, ranges: Vec<KeyRange>, visit: impl FnMut(KeyValue)) -> Result<(), Error> {
-        Box::pin(Scan::objects(etcd, self.encryption, ranges, PAGE).for_each_unordered(visit)).await
+        Box::pin(Scan::objects(etcd, self.encryption, ranges, PAGE).for_each(visit)).await
     }
 }
 

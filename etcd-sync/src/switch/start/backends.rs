@@ -124,7 +124,7 @@ impl PromotedPair<'_> {
         }
         let mut found = Vec::new();
         let scan = Scan::objects(self.etcd, self.encryption, ranges, NAMESPACE_PAGE);
-        Box::pin(scan.for_each_unordered(|stored| found.extend(select(stored)))).await?;
+        Box::pin(scan.for_each(|stored| found.extend(select(stored)))).await?;
         Ok(found)
     }
 

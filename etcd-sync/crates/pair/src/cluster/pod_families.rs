@@ -38,7 +38,7 @@ pub async fn visit_families(
             suffixes.push(b'/');
         }
     };
-    Scan::keys(etcd, ranges, KEYS_PAGE).for_each_unordered(add).await?;
+    Scan::keys(etcd, ranges, KEYS_PAGE).for_each(add).await?;
 
     let firsts = Vec::from_iter(families.iter().map(|(start, suffixes)| keys_of(start, suffixes).swap_remove(0)));
     let mut firsts = etcd.get_many(firsts, 0);

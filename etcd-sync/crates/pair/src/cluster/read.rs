@@ -51,7 +51,7 @@ impl<'a> Scan<'a> {
 
     /// Visits the keys of many ranges. The first pages of all are read together, so the limit should be small. Keys
     /// without values may lack their leases.
-    pub async fn for_each_unordered(mut self, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
+    pub async fn for_each(mut self, mut visit: impl FnMut(KeyValue)) -> Result<(), Error> {
         self.options.is_batched = true;
         while let Some(page) = self.next().await? {
             page.kvs.into_iter().for_each(&mut visit);

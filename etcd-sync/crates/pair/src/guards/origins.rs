@@ -107,7 +107,7 @@ impl Guards<'_> {
             let known = oldest.entry(printable(&namespace)).or_insert(StandbyRevision::MAX);
             *known = StandbyRevision(kv.create_revision).min(*known);
         };
-        self.workloads(scope).for_each_unordered(add).await?;
+        self.workloads(scope).for_each(add).await?;
         Ok(oldest)
     }
 }

@@ -77,7 +77,7 @@ impl<'a> Candidates<'a> {
                 *counts.entry(Cause::Content { rule: rule.to_owned() }).or_default() += 1;
             }
         };
-        Scan::objects(primary, encryption, self.ranges, FIRST_PAGE).for_each_unordered(count).await?;
+        Scan::objects(primary, encryption, self.ranges, FIRST_PAGE).for_each(count).await?;
         Ok(counts)
     }
 }
