@@ -14,6 +14,9 @@ use crate::error::Error;
 const PAGE_BYTES: usize = 1 << 20;
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
+/// etcd loads the values even if it returns only keys, so a page of keys is limited by their number too.
+const PAGE_KEYS_MAX: i64 = 10_000;
+
 /// Maximum factor by which the key limit grows from one page to the next.
 const PAGE_GROWTH_MAX: i64 = 8;
 
@@ -56,7 +59,7 @@ pub(super) async fn output<T: 'static>(task: &mut JoinSet<T>) -> T {
 /// The number of keys to request after a page for which `limit` keys were expected.
 pub(super) fn keys_after(page: &Page, limit: i64) -> i64 {
     let fitting = (PAGE_BYTES * page.kvs.len() / page.size_bytes().max(1)) as i64;
-    fitting.min(limit.saturating_mul(PAGE_GROWTH_MAX)).max(1)
+    fitting.min(limit.saturating_mul(PAGE_GROWTH_MAX)).clamp(1, PAGE_KEYS_MAX)
 }
 
 /// Reads a page. Returns `None` if it is too large, and has more than one key.
