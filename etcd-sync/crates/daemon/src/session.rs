@@ -98,7 +98,8 @@ impl Daemon {
         tasks.spawn(leased_keys.clone().record(self.pair(), fence.clone()));
         tasks.spawn(default_objects.clone().record(self.pair(), self.encryption.clone(), fence.clone()));
         let scope = Arc::clone(&self.scope);
-        tasks.spawn(unready_workloads::record(self.pair(), scope, self.encryption.clone(), fence.clone()));
+        let health = Arc::clone(&self.health);
+        tasks.spawn(unready_workloads::record(self.pair(), scope, self.encryption.clone(), fence.clone(), health));
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
         self.carry_over = carried;
         if inherited.is_some() {

@@ -16,17 +16,23 @@ use etcd_sync_pair::workloads::unready_on_primary;
 use tokio::time::sleep;
 use tracing::debug;
 
+use crate::health::Health;
 use crate::record::store;
 
 const DIRECTORIES: [&str; 3] = ["deployments/", "statefulsets/", "daemonsets/"];
+const START_POLL: Duration = Duration::from_millis(100);
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// The pause grows with the number of workloads, so that listing them takes about 10 kB/s at most.
 const PAUSE_PER_WORKLOAD: Duration = Duration::from_millis(10);
 
 /// Keeps the record up to date until it is dropped.
-pub(super) async fn record(pair: Pair, scope: Arc<Scope>, encryption: Encryption, fence: Fence) {
+pub(super) async fn record(pair: Pair, scope: Arc<Scope>, encryption: Encryption, fence: Fence, health: Arc<Health>) {
     if !scope.has_kubernetes() {
         return;
+    }
+    // Reading every workload would compete with a copy for the primary and the link.
+    while !health.read(|state| state.is_streaming()) {
+        sleep(START_POLL).await;
     }
     let ranges = DIRECTORIES.map(|directory| scope.ranges_below(directory)).concat();
     let mut recorder = Recorder { workloads: Mirror::new(ranges, Workload::decode), known: None };
