@@ -103,6 +103,9 @@ fn ensure_filtered(plan: &Output, reason: &str, count: usize, named: usize) -> R
 async fn commands_read_only_their_scope_from_the_primary() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     load(&link.primary.client(), cluster_items(), 2).await?;
+    // A resumed session replays the history since the last change in scope, to detect a restore. Keep the pods out of it.
+    let (key, value) = deployment("idle", 0);
+    link.primary.put(key, value).await?;
 
     let plan = run_within(&link, "plan", &["-o=json"], VALUES_BYTES_MAX).await?;
     ensure_filtered(&plan, "cluster-local: pod", 2 * REPLICAS + 3, 10)?;
@@ -131,13 +134,13 @@ async fn commands_read_only_their_scope_from_the_primary() -> Result<()> {
     ensure!(failover.is_complete(), "{failover:?}");
     let output = run_within(&link, "undo", &["--dry-run"], VALUES_BYTES_MAX / 2).await?;
     ensure!(output.is_complete(), "{output:?}");
-    // Only the plan and the copy read all values.
+    // Only the plan and the copy read all values. The limit allows for samples, but not for a third read.
     let folder = tempfile::tempdir()?;
     let cluster = format!("--cluster={}", link.standby.endpoint(0));
     let journal = format!("--journal-folder={}", folder.path().display());
     let file = format!("--save-to={}", folder.path().join("saved").display());
     let flags = ["--yes", "--stop-discarded-command=true", &cluster, &journal, &file];
-    let output = run_within(&link, "discard", &flags, 2 * VALUES_BYTES_MAX).await?;
+    let output = run_within(&link, "discard", &flags, VALUES_BYTES_MAX * 5 / 2).await?;
     ensure!(output.is_complete(), "{output:?}");
     Ok(())
 }
