@@ -26,8 +26,8 @@ pub const HELP: Help = Help {
         examples: [
             ("Use the synchronizer's configuration", "etcd-sync-monitor --config /etc/etcd-sync/config.yaml"),
             (
-                "Serve this host only, and compare every 5 minutes",
-                "etcd-sync-monitor --listen 127.0.0.1:8081 --check-interval 5m",
+                "Serve other hosts too, and compare every 5 minutes",
+                "etcd-sync-monitor --listen 0.0.0.0:8081 --check-interval 5m",
             ),
         ],
         exit_codes: &[(0, "Stopped by a signal."), (2, "Invalid settings or another error.")],
@@ -55,7 +55,7 @@ pub struct MonitorArgs {
     /// Address of the dashboard and /check.
     ///
     /// It also serves /metrics, /healthz and /readyz. `[::]` accepts IPv4 too.
-    #[arg(long, value_name = "ADDR:PORT", default_value = "[::]:8081", value_parser = listen)]
+    #[arg(long, value_name = "ADDR:PORT", default_value = "127.0.0.1:8081", value_parser = listen)]
     pub listen: SocketAddr,
 
     #[command(flatten)]
@@ -201,6 +201,11 @@ mod tests {
         assert_eq!((config.args.check_bytes_per_second, config.deep_check_interval()), (500 << 10, None));
         let config = monitor(&["--check-interval=10s"], &environment).unwrap();
         assert_eq!(config.args.check_interval, Duration::from_secs(10));
+    }
+
+    #[test]
+    fn listens_on_loopback_by_default() {
+        assert!(monitor(&[], &env(&[])).unwrap().args.listen.ip().is_loopback());
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub struct MetricsArgs {
     metrics_port: Option<u16>,
 
     /// Address of --metrics-port
-    #[arg(long, value_name = "IP", default_value = "::", value_parser = flags::address)]
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1", value_parser = flags::address)]
     metrics_host: IpAddr,
 }
 

@@ -16,7 +16,7 @@ use crate::settings::SynchronizerArgs;
 #[command(next_help_heading = "Synchronization")]
 pub struct RunArgs {
     /// Address of /healthz, /readyz and /metrics
-    #[arg(long, value_name = "ADDR:PORT", default_value = "0.0.0.0:8080", value_parser = listen)]
+    #[arg(long, value_name = "ADDR:PORT", default_value = "127.0.0.1:8080", value_parser = listen)]
     pub listen: SocketAddr,
 
     #[command(flatten)]

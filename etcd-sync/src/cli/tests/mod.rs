@@ -96,7 +96,7 @@ fn run_has_the_documented_defaults() {
     assert!(!parsed.log.detail);
     assert_eq!(parsed.scope.fingerprint(), Scope::new(&ScopeConfig::default()).unwrap().fingerprint());
     let run = run(&["run", "--holder=me"], &env(&[]));
-    assert_eq!(run.listen.to_string(), "0.0.0.0:8080");
+    assert_eq!(run.listen.to_string(), "127.0.0.1:8080");
     assert_eq!(run.settings.leader_ttl, Duration::from_secs(10));
     assert_eq!(run.settings.transactions_in_flight, 8);
     assert_eq!(run.settings.checkpoint_interval, Duration::from_secs(2));

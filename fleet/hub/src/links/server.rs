@@ -34,7 +34,7 @@ const REALM: Realm = Realm { title: "etcd-sync fleet", name: "hub", cookie: "etc
 #[command(next_help_heading = "Page and metrics")]
 pub struct Args {
     /// Address of the page, /metrics, /healthz and /readyz
-    #[arg(long, value_name = "ADDR:PORT", default_value = "[::]:8080", value_parser = listen)]
+    #[arg(long, value_name = "ADDR:PORT", default_value = "127.0.0.1:8080", value_parser = listen)]
     listen: SocketAddr,
 
     /// File with the token that the page and /metrics require

@@ -385,7 +385,7 @@ fn services_target_the_listening_ports() -> Result<()> {
         let port = port.with_context(|| format!("{app}: no port {port_name}"))?["containerPort"].to_string();
         let listen = container["env"].as_array().into_iter().flatten().find(|env| env["name"] == "ETCD_SYNC_LISTEN");
         let listen = listen.and_then(|env| env["value"].as_str()).context("ETCD_SYNC_LISTEN is not set")?;
-        ensure!(listen.ends_with(&format!(":{port}")), "{app} listens on {listen}, the Service asks {port}");
+        ensure!(listen == format!("[::]:{port}"), "{app} listens on {listen}, the Service asks {port}");
     }
     Ok(())
 }
