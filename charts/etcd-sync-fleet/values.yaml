@@ -38,7 +38,7 @@ hub:
   allowFrom: []
   # Secret whose key `kubeconfig` is for a Cluster API management cluster, which then installs the agent in its clusters.
   clusterAPISecret: ""
-  # Wait for an approval if labels deselect more than 3 clusters, and more than half of a Subscription's, within 60 seconds.
+  # Wait for an approval before uninstalling from most or all of a Subscription's clusters because they were deselected.
   uninstallBrake: true
   # Deployer distributes Subscriptions, and lets the hub read and write all Secrets.
   # ShadowAPI serves `kubectl clusternet`, and lets the hub create the objects that it validates, including any role.

@@ -13,7 +13,8 @@ use etcd_sync_fleet_core::distribution::deploy::objects::{MAX_TRACKED, is_condit
 use etcd_sync_fleet_core::distribution::deploy::redact::printable;
 use etcd_sync_fleet_core::distribution::names::requested_refresh;
 use etcd_sync_fleet_core::distribution::observe::{
-    HealthContext, class_of_unused_claim, expired_job_status, object_status, release_drift, summarize,
+    HealthContext, class_of_unused_claim, expired_job_status, object_status, release_drift, succeeded_job_status,
+    summarize,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -30,6 +31,8 @@ use crate::storage::Storage;
 
 /// Limits the duration of an observation, which delays the other observations of the same child.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The kind under which an observation lists the release itself.
+const RELEASE_KIND: &str = "Release";
 
 /// A Description or a HelmRelease.
 pub(crate) trait Observed: Kind {
@@ -50,8 +53,11 @@ pub(crate) trait Observed: Kind {
 pub(crate) async fn observe<K: Observed>(parent: &Parent, child: Result<Child>, object: &K) -> Result<()> {
     let too_slow = || Error::Failed(format!("reading the objects took more than {} s", TIMEOUT.as_secs()));
     let result = timeout(TIMEOUT, async { object.read(&child?).await }).await.unwrap_or_else(|_| Err(too_slow()));
-    let mut new =
-        result.unwrap_or_else(|error| Observation { error: printable(&error.to_string()), ..Default::default() });
+    let mut new = result.unwrap_or_else(|error| {
+        // The result of an expired Job may be known from nowhere else.
+        let jobs = LastObservation::of(object).objects.iter().filter(|it| it.object.kind == "Job");
+        Observation { error: printable(&error.to_string()), objects: jobs.cloned().collect(), ..Default::default() }
+    });
     new.observed_generation = object.meta().generation.unwrap_or_default();
     new.observed_refresh = Some(requested_refresh(object.annotations()));
     if object.reported().and_then(|(_, old)| old) != Some(&new) {
@@ -84,10 +90,12 @@ impl Observed for Description {
 
     async fn read(&self, child: &Child) -> Result<Observation> {
         let objects: Option<Vec<Value>> = self.spec.raw.iter().map(|raw| raw.parse()).collect();
-        let mut objects = objects.ok_or_else(|| Error::Failed("spec.raw is not valid JSON".into()))?;
-        objects.retain(|object| child.manages(object));
+        let objects = objects.ok_or_else(|| Error::Failed("spec.raw is not valid JSON".into()))?;
+        let (managed, left): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| child.manages(object));
         let jobs = self.status.as_ref().map_or(&[][..], |status| &status.jobs);
-        Ok(summarize(read_objects(child, objects, Source::Description(jobs), LastObservation::of(self)).await?))
+        let mut statuses = read_objects(child, managed, Source::Description(jobs), LastObservation::of(self)).await?;
+        statuses.extend(left.iter().map(|object| ObjectStatus::left(Feed::of(object))));
+        Ok(summarize(statuses))
     }
 }
 
@@ -106,14 +114,14 @@ impl Observed for HelmRelease {
 
     async fn read(&self, child: &Child) -> Result<Observation> {
         validate_release(&self.spec)?;
-        if !child.manages_release(&self.spec) {
-            return Ok(Observation::default());
-        }
-        let storage = Storage::new(child, &self.spec);
         let namespace = &self.spec.options.target_namespace;
-        let kind = "Release".to_owned();
+        let kind = RELEASE_KIND.to_owned();
         let name = self.spec.release_name.clone();
         let release = Feed { kind, namespace: namespace.clone(), name, ..Feed::default() };
+        if !child.manages_release(&self.spec) {
+            return Ok(summarize(vec![ObjectStatus::left(release)]));
+        }
+        let storage = Storage::new(child, &self.spec);
         let history = storage.history().await?;
         let Some(latest) = history.0.last().filter(|_| !history.is_uninstalled()) else {
             return Ok(summarize(vec![ObjectStatus::new(release, Health::NotFound, "")]));
@@ -211,9 +219,11 @@ async fn read_health_context(child: &Child, live: &Value) -> Result<HealthContex
 }
 
 async fn read_expired_job(child: &Child, job: Feed, earlier: LastObservation<'_>) -> Result<ObjectStatus> {
-    let last = earlier.objects.iter().find(|it| it.object == job);
-    if earlier.is_current && last.is_none_or(|last| last.health == Health::Current) {
-        return Ok(ObjectStatus::new(job, Health::Current, ""));
+    // A Job that this cluster has left to the synchronizer, alone or with its release, was the primary's to run.
+    let is_last = |it: &&ObjectStatus| it.object == job || (it.is_left() && it.object.kind == RELEASE_KIND);
+    let last = earlier.objects.iter().find(is_last).map(|it| it.health);
+    if earlier.is_current && last.is_none_or(|last| last == Health::Current) {
+        return Ok(succeeded_job_status(job));
     }
     if !is_dns_subdomain(&job.name) {
         return Ok(ObjectStatus::new(job, Health::NotFound, ""));

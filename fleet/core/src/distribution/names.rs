@@ -39,7 +39,7 @@ pub const ORIGIN_ANNOTATION: &str = "fleet.etcd-sync.io/origin";
 pub const INPUTS_ANNOTATION: &str = "fleet.etcd-sync.io/inputs";
 /// Set this annotation to `true` to uninstall when a Subscription with an owner reference is deleted.
 pub const UNINSTALL_ANNOTATION: &str = "fleet.etcd-sync.io/uninstall-on-delete";
-/// The annotation with which a user lets a Subscription uninstall from many relabelled clusters. The status names the value.
+/// The annotation with which a user lets a Subscription uninstall from many deselected clusters. The status names the value.
 pub const APPROVE_UNINSTALL_ANNOTATION: &str = "fleet.etcd-sync.io/approve-uninstall";
 /// The annotation with which a user confirms the labels of a restored ManagedCluster. Its value must be the current
 /// UID, which changes on a restore, so a confirmation from a backup is not valid.

@@ -34,7 +34,7 @@ pub struct Args {
     /// Time for which a removal from a cluster waits for related edits
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration("0s", "10m"), hide_short_help = true)]
     uninstall_delay: Duration,
-    /// Wait for an approval if labels deselect more than 3 clusters, and more than half of a Subscription's, within 60 seconds
+    /// Wait for an approval before uninstalling from most or all of a Subscription's clusters because they were deselected
     #[arg(long, switch = true, hide_short_help = true)]
     uninstall_brake: bool,
 }

@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::feed::Feed;
 
+/// The reason of an object or a release that a standby leaves to the synchronizer.
+const LEFT: &str = "LeftToSynchronizer";
+
 /// The objects of a Description or a HelmRelease, as the deployer last saw them. Clusternet does not have this status.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -17,7 +20,7 @@ pub struct Observation {
     pub error: String,
     /// The version of the installed chart.
     pub chart_version: String,
-    /// The objects that are unhealthy, have drifted or have replica counts, least healthy first.
+    /// The objects that are unhealthy, have drifted, or have replica counts or a reason, least healthy first.
     pub objects: Vec<ObjectStatus>,
     /// Whether objects with problems were omitted. Otherwise, an object that is not listed is current and has not drifted.
     pub is_truncated: bool,
@@ -30,7 +33,7 @@ pub struct ObjectStatus {
     #[serde(flatten)]
     pub object: Feed,
     pub health: Health,
-    /// The cause of bad health, in upper camel case.
+    /// The cause of bad health, or of good health without a live object, in upper camel case.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// The replica counts, if the object is a workload.
@@ -80,6 +83,16 @@ impl ObjectStatus {
     /// The status of an object without replicas or drift.
     pub fn new(object: Feed, health: Health, reason: &str) -> ObjectStatus {
         ObjectStatus { object, health, reason: reason.to_owned(), ..ObjectStatus::default() }
+    }
+
+    /// The status of an object that a standby leaves to the synchronizer, and does not read.
+    pub fn left(object: Feed) -> ObjectStatus {
+        ObjectStatus::new(object, Health::Current, LEFT)
+    }
+
+    /// Whether this is the status of [`ObjectStatus::left`].
+    pub fn is_left(&self) -> bool {
+        self.reason == LEFT
     }
 
     /// Whether the object is current and has not drifted.

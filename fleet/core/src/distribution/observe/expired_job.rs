@@ -10,27 +10,26 @@ const FAILURES: [&str; 5] =
     ["BackoffLimitExceeded", "DeadlineExceeded", "PodFailurePolicy", "FailedIndexes", "MaxFailedIndexesExceeded"];
 /// From this many events on, the controller combines them, and may drop the last one.
 const COMBINED_EVENTS: usize = 10;
-const OUTCOME_UNKNOWN: &str = "JobOutcomeUnknown";
 
-/// Decides by the list of the Job's `events`, which outlive it by an hour, and otherwise by its `last` observed status.
-pub fn expired_job_status(job: Feed, events: &Value, last: Option<&ObjectStatus>) -> ObjectStatus {
+/// Decides by the list of the Job's `events`, which outlive it by an hour, and otherwise by its `last` observed health.
+pub fn expired_job_status(job: Feed, events: &Value, last: Option<Health>) -> ObjectStatus {
     let reasons = reasons_of_last_run(events);
-    let had_failed_pods = |last: &ObjectStatus| last.replica_status.is_some_and(|pods| pods.failed > 0);
-    let (health, reason) = match last.filter(|last| last.health != Health::Current) {
-        _ if reasons.contains(&"Completed") => (Health::Current, ""),
-        _ if reasons.iter().any(|reason| FAILURES.contains(reason)) => (Health::Failed, "JobFailed"),
-        Some(last) if last.health == Health::Failed => (Health::Failed, "JobFailed"),
-        Some(last) if had_failed_pods(last) => {
-            return ObjectStatus {
-                replica_status: last.replica_status,
-                ..ObjectStatus::new(job, Health::Unknown, OUTCOME_UNKNOWN)
-            };
-        }
-        // The controller's last event can follow the deletion.
-        _ if (1..COMBINED_EVENTS).contains(&reasons.len()) => (Health::Unknown, OUTCOME_UNKNOWN),
-        _ => (Health::Current, ""),
-    };
-    ObjectStatus::new(job, health, reason)
+    // The controller's last event can follow the deletion.
+    let awaits_last_event = (1..COMBINED_EVENTS).contains(&reasons.len());
+    if reasons.contains(&"Completed") {
+        succeeded_job_status(job)
+    } else if reasons.iter().any(|reason| FAILURES.contains(reason)) || last == Some(Health::Failed) {
+        ObjectStatus::new(job, Health::Failed, "JobFailed")
+    } else if last == Some(Health::Current) && !awaits_last_event {
+        succeeded_job_status(job)
+    } else {
+        ObjectStatus::new(job, Health::Unknown, "JobOutcomeUnknown")
+    }
+}
+
+/// The status of a Job that succeeded and is gone. Its reason keeps it in the observation, which outlives the events.
+pub fn succeeded_job_status(job: Feed) -> ObjectStatus {
+    ObjectStatus::new(job, Health::Current, "JobComplete")
 }
 
 /// Earlier Jobs of the same name can still have events.
@@ -47,20 +46,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::distribution::model::ReplicaStatus;
+    use crate::distribution::observe::summarize;
 
     #[test]
-    fn only_the_last_run_counts_and_failed_pods_need_proof_of_success() {
-        let failing = ObjectStatus {
-            replica_status: Some(ReplicaStatus { failed: 3, ..ReplicaStatus::default() }),
-            ..ObjectStatus::new(Feed::default(), Health::InProgress, "JobNotComplete")
-        };
+    fn success_stays_in_the_observation() {
+        assert_eq!(summarize(vec![succeeded_job_status(Feed::default())]).objects.len(), 1);
+    }
+
+    #[test]
+    fn only_the_last_run_counts_and_success_needs_proof() {
         for (runs, last, expected) in [
-            (&["Completed", "BackoffLimitExceeded"][..], None, Health::Failed),
-            (&["DeadlineExceeded", "Completed"], Some(&failing), Health::Current),
-            (&["Completed", "SuccessfulCreate"], None, Health::Unknown),
-            (&[], Some(&failing), Health::Unknown),
-            (&[], None, Health::Current),
+            (&["Completed", "BackoffLimitExceeded"][..], Some(Health::Current), Health::Failed),
+            (&["DeadlineExceeded", "Completed"], Some(Health::Failed), Health::Current),
+            (&["Completed", "SuccessfulCreate"], Some(Health::Current), Health::Unknown),
+            (&[], Some(Health::Current), Health::Current),
+            (&[], Some(Health::Failed), Health::Failed),
+            (&[], Some(Health::InProgress), Health::Unknown),
+            (&[], None, Health::Unknown),
         ] {
             let events = runs.iter().enumerate().map(|(run, reason)| {
                 json!({"metadata": {"name": format!("job.{run}")}, "involvedObject": {"uid": run}, "reason": reason})

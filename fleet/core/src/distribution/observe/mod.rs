@@ -5,7 +5,7 @@ mod expired_job;
 mod health;
 mod release;
 
-pub use expired_job::expired_job_status;
+pub use expired_job::{expired_job_status, succeeded_job_status};
 pub use health::{HealthContext, class_of_unused_claim};
 pub(crate) use release::exact_version;
 pub use release::release_drift;
@@ -23,9 +23,9 @@ pub fn object_status(object: Feed, wanted: &Value, live: &Value, context: &Healt
     ObjectStatus { replica_status, drift: drift::paths(wanted, live), ..ObjectStatus::new(object, health, reason) }
 }
 
-/// Builds an observation from the objects that have a problem or replica counts, truncated to the size limit.
+/// Builds an observation from the objects that have a problem, replica counts or a reason, truncated to the size limit.
 pub fn summarize(mut objects: Vec<ObjectStatus>) -> Observation {
-    objects.retain(|object| !object.is_ready() || object.replica_status.is_some());
+    objects.retain(|object| !object.is_ready() || object.replica_status.is_some() || !object.reason.is_empty());
     objects.sort_by_key(ObjectStatus::rank);
     let mut bytes = 0;
     let first_omitted = objects.iter().position(|object| {

@@ -1,5 +1,5 @@
-//! Prevents a mass uninstallation after a mistake such as `kubectl label mcls --all`, which changes one cluster at
-//! a time.
+//! Prevents a mass uninstallation after a mistake, such as a typo in a selector, or `kubectl label mcls --all`, which
+//! changes one cluster at a time.
 //!
 //! Uninstallation from a deselected cluster is delayed until the deselections stop. If too many clusters were
 //! deselected, it requires an approval.
@@ -10,16 +10,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::input::{Input, Metadata};
+use super::intent::Selection;
 use super::problem::Problem;
 use crate::distribution::names::{APPROVE_UNINSTALL_ANNOTATION, hash};
 
 /// How long a started uninstallation counts toward the approval threshold. Also the longest delay that further
 /// deselections can cause.
 const WINDOW_MS: i64 = 60_000;
-/// Up to this many deselected clusters are always uninstalled without an approval.
+/// Up to this many deselected clusters are uninstalled without an approval, if another one stays selected.
 const MAX_UNAPPROVED: usize = 3;
 
-/// Tracks the clusters deselected by label changes, keyed by dedicated namespace.
+/// Tracks the deselected clusters, keyed by dedicated namespace.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 pub struct UninstallBrake {
     clusters: BTreeMap<String, Entry>,
@@ -45,22 +46,13 @@ enum State {
 }
 
 impl UninstallBrake {
-    pub fn contains(&self, namespace: &str) -> bool {
-        self.clusters.contains_key(namespace)
-    }
-
     pub fn is_started(&self, namespace: &str) -> bool {
         self.clusters.get(namespace).is_some_and(|entry| entry.state == State::Started)
     }
 
     /// Computes the next state from the current selection, the approval annotation and the time.
-    pub fn next(
-        &self,
-        input: &Input,
-        subscription: &Metadata,
-        selected: &BTreeSet<&str>,
-        deselected: &BTreeSet<&str>,
-    ) -> UninstallBrake {
+    pub fn next(&self, input: &Input, selection: &Selection, deselected: &BTreeSet<&str>) -> UninstallBrake {
+        let Selection { subscription, namespaces: selected, .. } = selection;
         let mut next = self.clone();
         let now = input.now_ms;
         let counts_toward_threshold = |entry: &Entry| entry.state != State::Started || now - entry.time < WINDOW_MS;
@@ -78,7 +70,8 @@ impl UninstallBrake {
             next.start(now, |entry| entry.state == State::Unapproved);
         }
 
-        let newly_deselected = Vec::from_iter(deselected.iter().filter(|namespace| !self.contains(namespace)));
+        let newly_deselected =
+            Vec::from_iter(deselected.iter().filter(|namespace| !self.clusters.contains_key(**namespace)));
         let count =
             next.clusters.values().filter(|entry| counts_toward_threshold(entry)).count() + newly_deselected.len();
         let total = count + selected.iter().filter(|namespace| input.installed.contains_key(**namespace)).count();
@@ -92,7 +85,11 @@ impl UninstallBrake {
             .map(|entry| entry.total)
             .min()
             .unwrap_or(0);
-        let is_excessive = count > MAX_UNAPPROVED && count * 2 > total;
+        // A user who edits one ManagedCluster has named the cluster to uninstall from. A selector names none.
+        let is_one_named_cluster =
+            count == 1 && !deselected.iter().any(|namespace| selection.has_dropped(input.installed_in(namespace)));
+        let is_excessive =
+            (count > MAX_UNAPPROVED && count * 2 > total) || (selected.is_empty() && !is_one_named_cluster);
         if input.settings.has_brake && (is_excessive || next.entries(State::Unapproved).next().is_some()) {
             let delayed = next.clusters.values_mut().filter(|entry| entry.state == State::Delayed);
             delayed.for_each(|entry| entry.state = State::Unapproved);

@@ -58,7 +58,7 @@ pub struct Input {
 pub struct Settings {
     /// The time for which each removal waits.
     pub delay_ms: i64,
-    /// Whether a mass uninstallation caused by label changes requires an approval.
+    /// Whether the deselection of most or all clusters requires an approval.
     pub has_brake: bool,
 }
 

@@ -36,9 +36,9 @@ pub enum Request<'a> {
 /// The decision for one cluster.
 pub enum Intent {
     Install,
-    /// The Subscription was deleted, or its selectors changed.
+    /// The Subscription was deleted.
     Uninstall,
-    /// The cluster's labels or taints changed, or its sub-group became smaller.
+    /// The cluster is no longer chosen, because of its labels or taints, or the Subscription's subscribers.
     Deselect,
     Keep(Problem),
     /// The decision needs [`Input::peers`] and [`Input::history`].
@@ -96,16 +96,17 @@ impl<'a> Request<'a> {
         match (is_selected, is_own) {
             (true, true) => Intent::Install,
             (true, false) => selection.adopt(installed),
-            (false, true) if labels::recorded(installed).is_none_or(|old| selection.matches(&old)) => Intent::Deselect,
-            (false, true) => Intent::Uninstall,
+            (false, true) => Intent::Deselect,
             (false, false) => Intent::Keep(Problem::OtherSubscription),
         }
     }
 }
 
 impl Selection<'_> {
-    fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
-        self.spec.subscribers.iter().any(|subscriber| subscriber.cluster_affinity.matches(labels) == Ok(true))
+    /// Whether the selectors no longer match the labels for which the objects were installed.
+    pub fn has_dropped(&self, installed: &Installed) -> bool {
+        let Some(labels) = labels::recorded(installed) else { return false };
+        !self.spec.subscribers.iter().any(|subscriber| subscriber.cluster_affinity.matches(&labels) == Ok(true))
     }
 
     /// Takes over existing objects only if that removes none of them.

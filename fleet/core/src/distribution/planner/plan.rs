@@ -171,14 +171,9 @@ impl Plan {
     ) -> BTreeMap<String, Problem> {
         let subscription = selection.subscription;
         let old = &*brake;
-        let deselected = intents.iter().filter(|(namespace, intent)| match intent {
-            Intent::Deselect => true,
-            // Editing the selectors does not approve an uninstallation that is already blocked.
-            Intent::Uninstall => old.contains(namespace),
-            _ => false,
-        });
+        let deselected = intents.iter().filter(|(_, intent)| matches!(intent, Intent::Deselect));
         let deselected = BTreeSet::from_iter(deselected.map(|(&namespace, _)| namespace));
-        let new = old.next(input, subscription, &selection.namespaces, &deselected);
+        let new = old.next(input, selection, &deselected);
         // Wait longer if the state Secret does not exist yet. Its creation can keep failing, for example because of a
         // quota, and that must not cause a busy loop.
         let pause = if input.record.is_some() { BRAKE_PAUSE_MS } else { 20 * BRAKE_PAUSE_MS };

@@ -38,8 +38,8 @@ pub enum Problem {
     )]
     Unconfirmed { labels: String, cluster: Reference, uid: String },
     #[error(
-        "too many clusters were deselected at once, so the uninstallation from {count} of them waits for an approval; \
-         restore the labels, taints or minClusters, or run `kubectl annotate --overwrite subs -n {} {} {APPROVE_UNINSTALL_ANNOTATION}={token}`",
+        "most or all clusters were deselected, so the uninstallation from {count} of them waits for an approval; \
+         restore the subscribers, labels or taints, or run `kubectl annotate --overwrite subs -n {} {} {APPROVE_UNINSTALL_ANNOTATION}={token}`",
         .subscription.namespace, .subscription.name
     )]
     UninstallNeedsApproval { count: usize, subscription: Reference, token: String },

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::action::{Action, Event, Kind, shorten};
 use super::input::{Description, Installed, Metadata, Release};
-use crate::distribution::model::{Deployer, DescriptionPhase, HelmReleaseStatus, Observation};
+use crate::distribution::model::{Deployer, DescriptionPhase, Feed, HelmReleaseStatus, Observation};
 
 /// The state of a deployment, from best to worst.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,6 +72,12 @@ pub fn observations(installed: &Installed) -> impl Iterator<Item = (Kind, &Metad
     let generic = installed.descriptions.iter().filter(|it| !is_helm(it));
     let generic = generic.map(|it| (Kind::Description, &it.metadata, &it.status.observation));
     generic.chain(installed.releases.iter().map(|it| (Kind::HelmRelease, &it.metadata, &it.status.observation)))
+}
+
+/// The objects and releases that the cluster, as a standby, was last seen to leave to the synchronizer.
+pub fn left_objects(installed: &Installed) -> impl Iterator<Item = &Feed> {
+    let objects = observations(installed).flat_map(|(.., last)| last).flat_map(|last| &last.objects);
+    objects.filter(|status| status.is_left()).map(|status| &status.object)
 }
 
 pub fn is_helm(description: &Description) -> bool {

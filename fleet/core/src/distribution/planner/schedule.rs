@@ -60,7 +60,7 @@ pub fn schedule<'a>(
                 schedule.draining.extend(obstacle.map(|problem| (namespace, problem)));
             }
             // If no cluster matches, the user wants the replicas nowhere.
-            Intent::Uninstall | Intent::Deselect if !selection.placement.is_empty() => {
+            Intent::Deselect if !selection.placement.is_empty() => {
                 schedule
                     .draining
                     .extend(division.and_then(|it| it.removal_obstacle(namespace)).map(|it| (namespace, it)));
@@ -150,10 +150,12 @@ impl<'a> Schedule<'a> {
             let versions = self.installations.get(namespace).map(|it| installers[namespace].versions(it));
             Member::new(input, strategy, namespace, versions.unwrap_or_default())
         };
+        let mut members = Vec::from_iter(clusters.selection.namespaces.iter().map(member));
+        Member::mark_untested(&mut members);
         Step {
             subscription: clusters.selection.subscription,
             strategy,
-            members: clusters.selection.namespaces.iter().map(member).collect(),
+            members,
             now_ms: input.now_ms,
             watched_since_ms: input.first_plan_ms(),
         }

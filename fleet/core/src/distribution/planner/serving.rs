@@ -7,7 +7,7 @@ use super::progress::{self, Progress};
 use super::status::current_observation;
 use crate::distribution::model::{Feed, Health, Observation};
 
-/// Whether all feeds are deployed in a cluster, and were observed to be healthy.
+/// Whether all feeds are deployed in a cluster, and were observed to be healthy. A standby observes only its own objects.
 pub fn serves(input: &Input, namespace: &str) -> bool {
     serves_apart_from(input, namespace, |_| false)
 }
@@ -19,7 +19,7 @@ pub fn serves_apart_from(input: &Input, namespace: &str, is_exempt: impl Fn(&Fee
     let is_healthy = |Observation { error, objects, is_truncated, .. }: &Observation| {
         error.is_empty()
             && !is_truncated
-            && objects.iter().all(|it| it.health == Health::Current || is_exempt(&it.object))
+            && objects.iter().all(|it| (it.health == Health::Current && !it.is_left()) || is_exempt(&it.object))
     };
     let mut observations =
         progress::observations(installed).map(|(_, metadata, last)| current_observation(cluster, metadata, last));

@@ -1,5 +1,7 @@
 //! Identifies what a cluster has and should have. The replicas of divided workloads do not count, so a move is no rollout.
 
+use std::collections::BTreeSet;
+
 use super::action::{Action, Change, Content, Kind};
 use super::division::Replicas;
 use super::input::Installed;
@@ -16,6 +18,8 @@ pub struct Versions {
     pub wanted: Option<String>,
     /// Whether any write is left that changes the child. The hashes can be equal while a HelmRelease is still outdated.
     pub is_outdated: bool,
+    /// The workloads that the wanted version scales to zero.
+    pub without_replicas: BTreeSet<Feed>,
 }
 
 impl Versions {
@@ -25,18 +29,24 @@ impl Versions {
         actions: &[Action],
         replicas: &Replicas,
     ) -> Versions {
-        let without_replicas = Replicas::from_iter(replicas.keys().map(|workload| (workload.clone(), 0)));
+        let zeros = Replicas::from_iter(replicas.keys().map(|workload| (workload.clone(), 0)));
         let revision = |specs: Vec<&DescriptionSpec>| {
-            let specs = specs.into_iter().filter(|spec| !spec.uninstall).map(|spec| scaled(spec, &without_replicas));
+            let specs = specs.into_iter().filter(|spec| !spec.uninstall).map(|spec| scaled(spec, &zeros));
             let entries = specs.flat_map(|spec| [spec.raw, spec.chart_raw]).flatten();
             hash(String::from_iter(entries.map(|raw| hash(&raw.0))))
         };
         let mut stored = Vec::from_iter(installed.descriptions.iter().filter_map(|it| it.spec.as_ref()));
         stored.sort_by_key(|spec| spec.deployer == Some(Deployer::Helm));
+        let generic = wanted.into_iter().flatten().filter(|spec| spec.deployer == Some(Deployer::Generic));
+        let without_replicas = generic.flat_map(|spec| &spec.raw).filter_map(|raw| {
+            let object = raw.parse().filter(|object| workload::replicas(object) == Some(0))?;
+            Some(Feed::of(&object)).filter(workload::is_workload)
+        });
         Versions {
             installed: revision(stored),
             wanted: wanted.map(|specs| revision(specs.iter().collect())),
             is_outdated: actions.iter().any(|action| changes_version(installed, action, replicas)),
+            without_replicas: without_replicas.collect(),
         }
     }
 }

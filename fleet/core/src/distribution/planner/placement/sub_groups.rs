@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::super::input::{Input, Installed, Metadata};
+use super::super::progress::left_objects;
 use super::super::serving::serves;
 use super::super::workload::{has_claims, is_workload};
 use super::{Decision, Placement, PlacementRecord, taints};
@@ -25,8 +26,9 @@ pub fn apply(input: &Input, subscription: &Metadata, spec: &SubscriptionSpec, pl
         let installed = input.installed_in(namespace);
         let old_size = PlacementRecord::of(installed).map_or(size, |record| record.min_clusters);
         let is_lowered = size.unwrap_or(u64::MAX) < old_size.unwrap_or(u64::MAX);
-        if !decision.is_chosen || decision.reason == PlacementReason::Evicted || is_replaced(spec, decision, installed)
-        {
+        let is_standby = left_objects(installed).next().is_some();
+        let is_evicted = decision.reason == PlacementReason::Evicted;
+        if !decision.is_chosen || is_standby || is_evicted || is_replaced(spec, decision, installed) {
             continue;
         }
         if size.is_none() || (decision.is_installed && !is_lowered) {

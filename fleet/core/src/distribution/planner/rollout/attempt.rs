@@ -105,9 +105,13 @@ impl Attempt {
 
     pub fn health(&self, member: &Member) -> Health {
         if self.is_unwritten(member) {
-            Health::Pending("deploying".to_owned())
-        } else {
-            member.health(self.link_baseline_ms.filter(|_| !self.has_passed))
+            return Health::Pending("deploying".to_owned());
+        }
+        match (member.health(self.link_baseline_ms.filter(|_| !self.has_passed)), &member.untested) {
+            (Health::Healthy, Some(object)) if !self.has_passed => Health::Failed(format!(
+                "no cluster of its stage runs {object}; add a cluster that is no standby and has replicas"
+            )),
+            (health, _) => health,
         }
     }
 

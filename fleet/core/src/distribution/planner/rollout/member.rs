@@ -1,5 +1,7 @@
 //! The facts about one cluster that a rollout decides on.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 
 use super::super::action::{Action, Change};
@@ -7,7 +9,7 @@ use super::super::input::{Input, Installed};
 use super::super::progress;
 use super::super::status::findings;
 use super::super::version::Versions;
-use crate::distribution::model::{Readiness, RolloutStrategy};
+use crate::distribution::model::{Feed, Readiness, RolloutStrategy};
 use crate::distribution::names::{REFRESH_ANNOTATION, requested_refresh};
 use crate::link::{LinkStatus, State, classify};
 
@@ -20,6 +22,10 @@ pub struct Member<'a> {
     pub stage: usize,
     pub(super) versions: Versions,
     pub(super) is_silent: bool,
+    /// A workload or another object that a later stage will run, and that no cluster of this stage runs.
+    pub(super) untested: Option<Feed>,
+    /// The objects that do not run here, because they have no replicas or the cluster is a standby.
+    idle: BTreeSet<Feed>,
     installed: &'a Installed,
     /// The health of the deployed objects.
     objects: Health,
@@ -48,6 +54,7 @@ impl<'a> Member<'a> {
             Some(finding) if finding.readiness == Readiness::Failed => Health::Failed(finding.text),
             Some(finding) => Health::Pending(finding.text),
         };
+        let idle = progress::left_objects(installed).chain(&versions.without_replicas).cloned().collect();
         let link = input.links.get(namespace);
         Member {
             namespace,
@@ -55,9 +62,27 @@ impl<'a> Member<'a> {
             stage: stage.unwrap_or(strategy.stages.len()),
             versions,
             is_silent: cluster.is_silent,
+            untested: None,
+            idle,
             installed,
             objects,
             link: strategy.require_healthy_link.then(|| (link, link_health(link, input.now_ms))),
+        }
+    }
+
+    /// Sets [`Member::untested`] in each stage whose clusters all have the current version.
+    pub fn mark_untested(members: &mut [Member]) {
+        for stage in BTreeSet::from_iter(members.iter().map(|member| member.stage)) {
+            let own = Vec::from_iter(members.iter().filter(|member| member.stage == stage));
+            let later = Vec::from_iter(members.iter().filter(|member| member.stage > stage && member.is_behind()));
+            let is_untested = |object: &&Feed| {
+                own.iter().all(|member| !member.is_behind() && member.idle.contains(object))
+                    && later.iter().any(|member| !member.idle.contains(object))
+            };
+            let untested = own[0].idle.iter().find(is_untested).cloned();
+            for member in members.iter_mut().filter(|member| member.stage == stage) {
+                member.untested.clone_from(&untested);
+            }
         }
     }
 

@@ -58,6 +58,9 @@ fn health_finding(ObjectStatus { object, health, reason, replica_status, .. }: &
         (Health::Unknown, _) if reason == "Forbidden" => {
             (Readiness::Unknown, "cannot be read; add the permission to agent.deployerRules".to_owned())
         }
+        (Health::Unknown, _) if reason == "JobOutcomeUnknown" => {
+            (Readiness::Unknown, "vanished without a result; to run it again, change its template".to_owned())
+        }
         (Health::Unknown, _) => (Readiness::Unknown, "has an unknown state".to_owned()),
         (Health::InProgress, Some(pods)) => {
             let state = format!("has {} of {} pods available", pods.available_replicas, pods.desired_replicas);

@@ -95,7 +95,8 @@ fn deselected_cluster_is_uninstalled_only_after_another_has_taken_over() {
         s.removed.is_empty() && s.get(["Base", "a", "app"])["status"]["message"].to_string().contains("taken over")
     );
     assert_eq!(s.set_available("b", true).settle().removed, ["a/web"]);
-    assert_eq!(s.patch_spec(json!({"subscribers": []})).settle().removed, ["a/web", "b/web"]);
+    let approval = s.patch_spec(json!({"subscribers": []})).settle().suggested_patch(SUBSCRIPTION);
+    assert_eq!(s.patch(SUBSCRIPTION, approval).settle().removed, ["a/web", "b/web"]);
 }
 
 #[test]

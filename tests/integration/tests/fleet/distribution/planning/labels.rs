@@ -1,4 +1,4 @@
-//! Labels that are lost or changed by mistake uninstall nothing.
+//! Labels and selectors that are lost or changed by mistake uninstall nothing.
 
 use anyhow::Result;
 use etcd_sync_harness::fleet::shipped;
@@ -40,13 +40,45 @@ fn recreated_cluster_keeps_deployments_until_labels_are_restored_or_confirmed() 
 }
 
 #[test]
-fn uninstall_needs_approval_if_over_three_and_over_half_of_clusters_are_deselected() {
-    for (total, count, is_held) in [(3, 3, false), (4, 4, true), (7, 4, true), (8, 4, false), (9, 5, true)] {
-        let mut s = fleet(total);
-        // Each change arrives before the delay of the previous one ends.
-        (0..count).for_each(|index| _ = label(&mut s, index, None).advance_time(DELAY_MS - 1));
-        assert_eq!(s.settle().removed.len(), if is_held { 0 } else { count }, "{count} of {total}");
-        assert_eq!(s.reason(SUBSCRIPTION).contains("waits for an approval"), is_held);
+fn uninstall_from_most_or_all_clusters_needs_approval_whatever_deselects_them() {
+    for (total, count, is_held) in
+        [(2, 2, true), (4, 3, false), (4, 4, true), (7, 4, true), (8, 4, false), (9, 5, true)]
+    {
+        for cause in ["labels", "taints", "selector"] {
+            let mut s = fleet(total);
+            for index in 0..count {
+                match cause {
+                    "labels" => label(&mut s, index, None),
+                    "taints" => s.taint(&format!("c{index}"), Some("NoExecute")),
+                    _ => {
+                        let names = Vec::from_iter((0..=index).map(|index| format!("c{index}")));
+                        let others =
+                            json!({"matchExpressions": [{"key": "name", "operator": "NotIn", "values": names}]});
+                        s.patch_spec(json!({"subscribers": [{"clusterAffinity": others}]}))
+                    }
+                };
+                // Each change arrives before the delay of the previous one ends.
+                s.advance_time(DELAY_MS - 1);
+            }
+            assert_eq!(s.settle().removed.len(), if is_held { 0 } else { count }, "{cause}: {count} of {total}");
+            assert_eq!(s.reason(SUBSCRIPTION).contains("waits for an approval"), is_held);
+        }
+    }
+}
+
+#[test]
+fn selector_that_matches_nothing_uninstalls_only_after_an_approval() {
+    let tier = |tier: &str| json!({"subscribers": [{"clusterAffinity": {"matchLabels": {"tier": tier}}}]});
+    for size in [1, 3, 5] {
+        for mistake in [tier("egde"), json!({"subscribers": []})] {
+            let mut s = fleet(size);
+            assert!(s.patch_spec(mistake).settle().restart().advance_time(3_600_000).removed.is_empty());
+            let mut corrected = s.clone();
+            corrected.patch_spec(tier("edge")).settle();
+            assert!(corrected.removed.is_empty() && corrected.reason(SUBSCRIPTION).is_empty());
+            let approval = s.suggested_patch(SUBSCRIPTION);
+            assert_eq!(s.patch(SUBSCRIPTION, approval).settle().removed.len(), size);
+        }
     }
 }
 
@@ -91,9 +123,8 @@ fn mass_uninstall_stays_blocked_until_approval_matches_the_deselected_clusters()
 }
 
 #[test]
-fn mass_uninstall_by_subscription_edit_or_deletion_needs_no_approval() {
-    let other_tier_patch = json!({"spec": {"subscribers": [{"clusterAffinity": {"matchLabels": {"tier": "core"}}}]}});
-    assert_eq!(fleet(5).patch(SUBSCRIPTION, other_tier_patch).settle().removed.len(), 5);
+fn relabelling_the_only_cluster_or_deleting_the_subscription_needs_no_approval() {
+    assert_eq!(label(&mut fleet(1), 0, None).settle().removed.len(), 1);
     let mut s = fleet(5);
     (0..5).for_each(|index| _ = label(&mut s, index, None));
     assert_eq!(s.settle().delete(SUBSCRIPTION).settle().removed.len(), 5);
@@ -116,7 +147,7 @@ fn fleet(size: usize) -> Simulation {
     s.remove_without_finalizers(CLUSTER)
         .remove_without_finalizers([CLUSTER[0], "b", CLUSTER[2]])
         .patch(SUBSCRIPTION, feeds(&[&config_map("one")]));
-    (0..size).for_each(|index| _ = s.create(cluster(&format!("c{index}"))));
+    (0..size).for_each(|index| _ = s.add_cluster(&format!("c{index}")));
     assert_eq!(s.settle().children.len(), size);
     s
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcd_sync_fleet_api::apps::Feed;
+use etcd_sync_fleet_api::apps::{Feed, ObjectStatus};
 use etcd_sync_fleet_core::distribution::names::requested_refresh;
 use etcd_sync_fleet_core::distribution::observe::{HealthContext, object_status, summarize};
 use etcd_sync_fleet_core::distribution::planner::{Metadata, Settings};
@@ -19,6 +19,8 @@ pub const WORKLOAD: Key = ["Manifest", "clusternet-reserved", "deployments.apps.
 pub struct Observers {
     /// The clusters in which no pod is available.
     pub unavailable: BTreeSet<String>,
+    /// The clusters that leave the Deployment to the synchronizer.
+    pub standbys: BTreeSet<String>,
     /// The number to which autoscalers scale every workload.
     pub autoscaled: Option<u64>,
     /// The clusters that send heartbeats and deploy, but whose observations hang.
@@ -65,6 +67,11 @@ impl Simulation {
     pub fn set_available(&mut self, name: &str, is_available: bool) -> &mut Self {
         let unavailable = &mut self.observers.as_mut().unwrap().unavailable;
         _ = if is_available { unavailable.remove(name) } else { unavailable.insert(name.to_owned()) };
+        self
+    }
+
+    pub fn set_standbys(&mut self, names: &[&str]) -> &mut Self {
+        self.observers.as_mut().unwrap().standbys = names.iter().map(|&name| name.to_owned()).collect();
         self
     }
 
@@ -119,6 +126,9 @@ impl Simulation {
             }
             let workloads = contents(&stored).into_iter().filter(|object| object["kind"] == "Deployment");
             let statuses = workloads.map(|listed| {
+                if observers.standbys.contains(&namespace) {
+                    return ObjectStatus::left(Feed::of(&listed));
+                }
                 let live = observers.live(&namespace, &listed);
                 object_status(Feed::of(&listed), &live, &live, &HealthContext::default())
             });

@@ -142,6 +142,20 @@ fn eviction_waits_only_if_there_is_a_replacement_and_says_so() {
 }
 
 #[test]
+fn standby_does_not_count_for_its_sub_group() {
+    let mut s = Simulation::with_workload(&ALL[..2], 1, sub_group(1));
+    assert_eq!(installed(s.set_standbys(&["a"]).taint("b", Some("PreferNoSchedule")).settle()), ["a", "b"]);
+}
+
+#[test]
+fn standby_does_not_replace_an_evicted_cluster_before_its_promotion() {
+    let mut s = Simulation::with_workload(&ALL[..2], 1, sub_group(1));
+    s.set_standbys(&["b"]).taint("b", Some("PreferNoSchedule")).settle();
+    assert_eq!(installed(s.taint("a", Some("NoExecute")).settle()), ["a", "b"]);
+    assert_eq!(installed(s.set_standbys(&[]).settle()), ["b"]);
+}
+
+#[test]
 fn lowering_min_clusters_keeps_the_healthy_cluster() {
     for (broken, healthy) in [("a", "b"), ("b", "a")] {
         let mut s = Simulation::with_workload(&ALL[..2], 1, sub_group(2));

@@ -25,8 +25,12 @@ const REQUESTS: [(Edit, &str); 7] = [
     ),
     (|s| s.delete(SUBSCRIPTION), "a/one a/two a/web b/one b/two b/web"),
     (
-        |s| s.patch(SUBSCRIPTION, affinity(json!({"matchLabels": {"tier": "core"}}))),
-        "a/one a/two a/web b/one b/two b/web",
+        |s| {
+            let core = json!({"tier": "core"});
+            s.patch_cluster("b", json!({"metadata": {"labels": core}}))
+                .patch(SUBSCRIPTION, affinity(json!({"matchLabels": core})))
+        },
+        "a/one a/two a/web",
     ),
     (|s| s.patch(CLUSTER, unlabelled()), "a/one a/two a/web"),
     (|s| s.patch(SUBSCRIPTION, feeds(&[&config_map("one"), &web()])), "a/two b/two"),
@@ -35,7 +39,7 @@ const REQUESTS: [(Edit, &str); 7] = [
 ];
 
 /// Accidental changes, each with the text expected in the Base's `status.reason`.
-const ACCIDENTS: [(Edit, &str); 28] = [
+const ACCIDENTS: [(Edit, &str); 29] = [
     (|s| s.orphan(SUBSCRIPTION), "Subscription is missing"),
     (|s| s.patch(SUBSCRIPTION, finalizers(&[FINALIZER, "orphan"])).delete(SUBSCRIPTION), "Subscription is missing"),
     (|s| s.patch(SUBSCRIPTION, finalizers(&[FINALIZER, "a.io/b"])).orphan(SUBSCRIPTION), "Subscription is missing"),
@@ -49,6 +53,7 @@ const ACCIDENTS: [(Edit, &str); 28] = [
     (|s| s.patch(SUBSCRIPTION, json!({"spec": {"subscribers": [{}]}})), "malformed"),
     (|s| s.patch(SUBSCRIPTION, affinity(json!({"matchExpressions": [{"key": "tier", "operator": "In"}]}))), "invalid"),
     (|s| s.patch(SUBSCRIPTION, affinity(json!({"matchLabels": {"tier": "${TIER}"}}))), "invalid"),
+    (|s| s.patch(SUBSCRIPTION, affinity(json!({"matchLabels": {"tier": "egde"}}))), "waits for an approval"),
     (|s| s.patch(SUBSCRIPTION, json!({"spec": {"rollout": {"maxConcurrent": "all"}}})), "malformed"),
     (|s| s.patch(SUBSCRIPTION, feeds(&[&config_map("oen")])), "ConfigMap shop/oen was not found"),
     (|s| s.remove_without_finalizers(MANIFEST), "ConfigMap shop/one was not found"),

@@ -199,6 +199,40 @@ fn clusters_with_the_old_version_are_still_scaled_by_the_division() {
 }
 
 #[test]
+fn stage_that_runs_nothing_stops_the_rollout_until_it_is_skipped() {
+    let causes: [fn(&mut Simulation) -> &mut Simulation; 3] = [
+        |s| s.set_standbys(&["d"]),
+        |s| s.create(layer("d", "idle", &deployment(4), &[change("MergePatch", "spec: {replicas: 0}")])),
+        |s| s.patch_spec(json!({"schedulingStrategy": "Dividing"})).settle().taint("d", Some("NoExecute")),
+    ];
+    for cause in causes {
+        let mut s = deployed(json!({}));
+        assert_eq!(cause(&mut s).settle().rollout("phase"), "Complete");
+        assert_eq!(s.set_image("v2").settle().resume(RETRY_ANNOTATION).settle().images(), "v1 v1 v1 v2");
+        let message = s.rollout("message");
+        assert!(message.contains("no cluster of its stage runs Deployment shop/web"), "{message}");
+        assert_eq!(s.clone().set_image("v1").settle().rollout("phase"), "Complete");
+        assert_eq!(s.resume(SKIP_ANNOTATION).settle().images(), "v2 v2 v2 v2");
+    }
+}
+
+#[test]
+fn stage_needs_one_cluster_that_runs_what_the_later_ones_will_run() {
+    let stages = json!({"stages": [with(&named(&["c", "d"]), json!({"name": "canary"}))]});
+    for (standbys, phase) in [
+        (&["c"][..], "Complete"),
+        (&["d"], "Complete"),
+        (&["a", "b"], "Complete"),
+        (&ALL, "Complete"),
+        (&["c", "d"], "Stopped"),
+    ] {
+        let mut s = deployed(stages.clone());
+        assert_eq!(s.set_standbys(standbys).set_image("v2").settle().rollout("phase"), phase, "{standbys:?}");
+    }
+    assert_eq!(deployed(stages).scale(0).settle().rollout("phase"), "Complete");
+}
+
+#[test]
 fn required_link_needs_a_leader_and_a_comparison_after_the_change() {
     let mut s = deployed(json!({"requireHealthyLink": true}));
     s.advance_time(100_000).set_image("v2").advance_time(10_000);

@@ -66,6 +66,9 @@ impl Members {
         let [description, release] = BOTH.holders(&pair.standby.cluster);
         await_object(pair.parent(), &description, |it| has_phase(it, "Success") && status_contains(it, LEFT)).await?;
         await_object(pair.parent(), &release, |it| has_phase(it, "deployed") && status_contains(it, LEFT)).await?;
+        for holder in [description, release] {
+            await_object(pair.parent(), &holder, |it| status_contains(it, "LeftToSynchronizer")).await?;
+        }
         for job in jobs() {
             ensure!(pair.standby.site.api().get(&path(&job)?).await?.is_none(), "the standby has a {}", job["kind"]);
         }
