@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use common_runtime::clock;
-use etcd_sync_catalog_core::decode::{built_in_kinds, to_value};
+use etcd_sync_catalog_core::decode::{built_in_kinds, mark_old_uids, to_value};
 use etcd_sync_catalog_core::feed::{self, Feed};
 use etcd_sync_catalog_core::kind::{GroupResource, Kind};
 use etcd_sync_catalog_core::pair::{Freshness, Joiner, NoVerdict, Replication, RowPair};
@@ -50,7 +50,12 @@ pub fn now_ms() -> i64 {
 
 /// Parses a row's object.
 pub fn object_of(stored: &StoredRow) -> Result<Value> {
-    to_value(&stored.row.object).with_context(|| format!("the row {:?} is damaged", stored.row.key))
+    let mut object =
+        to_value(&stored.row.object).with_context(|| format!("the row {:?} is damaged", stored.row.key))?;
+    if stored.ended.is_some() {
+        mark_old_uids(&mut object);
+    }
+    Ok(object)
 }
 
 /// Converts a row to the API version that the query requests, if any.

@@ -11,8 +11,9 @@ export const WAITING = "search.etcd-sync.io/waiting=true";
 
 const CLUSTER = "shadow.clusterpedia.io/cluster-name";
 const PREFIX = "catalog.etcd-sync.io/";
+const OLD_UID = "refers to an old UID, do not apply";
 /** The annotations that describe a version in the history. */
-const VERSION_ANNOTATIONS = ["synced-at", "replaced-at", "deleted-at", "timeline", "waiting"].map((name) => PREFIX + name);
+const VERSION_ANNOTATIONS = ["synced-at", "replaced-at", "deleted-at", "timeline", "waiting", OLD_UID].map((name) => PREFIX + name);
 /** The annotations of objects whose content is missing. */
 const FLAGS = ["undecodable", "cannot-be-decrypted", "cannot-be-stored"];
 /** The annotations of objects with emptied values. API servers refuse the second name. */

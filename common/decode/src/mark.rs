@@ -1,4 +1,4 @@
-//! Annotates redacted objects so that API servers reject an attempt to apply them.
+//! Annotates redacted and outdated objects so that API servers reject an attempt to apply them.
 
 use serde_json::Value;
 
@@ -11,6 +11,23 @@ pub const REDACTED_ANNOTATION: &str = "catalog.etcd-sync.io/redacted";
 /// An annotation that prevents applying a redacted object. Clients decode it, but an API server rejects its name and
 /// quotes it in the error.
 pub const DO_NOT_APPLY: &str = "catalog.etcd-sync.io/redacted, do not apply";
+
+/// Like [`DO_NOT_APPLY`], for an earlier version of an object that refers to another object by its UID.
+pub const OLD_UID: &str = "catalog.etcd-sync.io/refers to an old UID, do not apply";
+
+/// Makes API servers reject an earlier object that has the UID of an owner or a claim, and returns whether it has one.
+/// An object that is created again gets another UID, so a controller would delete this one, with its disk or machine.
+pub fn mark_old_uids(object: &mut Value) -> bool {
+    let is_bound_volume = object["kind"] == "PersistentVolume" && object.pointer("/spec/claimRef/uid").is_some();
+    let has_uid = is_bound_volume || object.pointer("/metadata/ownerReferences/0").is_some();
+    let Some(Value::Object(metadata)) = object.get_mut("metadata").filter(|_| has_uid) else { return false };
+    let annotations = metadata.entry("annotations").or_insert(Value::Null);
+    if !annotations.is_object() {
+        *annotations = Value::Null;
+    }
+    annotations[OLD_UID] = Value::from("true");
+    true
+}
 
 /// Whether JSON or YAML text contains an object that is annotated as redacted.
 pub fn has_mark(text: &str) -> bool {

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use common_apiserver::status::{Result, Status};
+use etcd_sync_catalog_core::decode::{OLD_UID, mark_old_uids, to_value};
 use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::query::ListOptions;
 use etcd_sync_catalog_core::row::StoredRow;
@@ -257,5 +258,7 @@ fn history_annotations(stored: &StoredRow) -> Vec<(&'static str, String)> {
         ("catalog.etcd-sync.io/synced-at", time(stored.synced_ms)),
     ];
     let waiting = stored.row.waiting.then(|| ("catalog.etcd-sync.io/waiting", "true".to_owned()));
-    start.into_iter().chain(end).chain(waiting).collect()
+    let earlier = stored.ended.and_then(|_| to_value(&stored.row.object));
+    let mark = earlier.is_some_and(|mut object| mark_old_uids(&mut object)).then(|| (OLD_UID, "true".to_owned()));
+    start.into_iter().chain(end).chain(waiting).chain(mark).collect()
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use common_decode::convert::EVENT_FIELDS;
 pub use common_decode::kinds::{built_in, built_in_kinds, stored_resource};
-pub use common_decode::mark::{DO_NOT_APPLY, REDACTED_ANNOTATION, has_mark, remove_marks};
+pub use common_decode::mark::{DO_NOT_APPLY, OLD_UID, REDACTED_ANNOTATION, has_mark, mark_old_uids, remove_marks};
 use common_decode::node::{DecodeError, Node};
 pub use common_decode::node::{MAX_OBJECT_BYTES, MAX_OBJECT_DEPTH};
 use common_decode::policy::Policy;
@@ -38,6 +38,8 @@ pub struct Origin<'a> {
     pub revision: i64,
     /// The key's `create_revision`.
     pub create_revision: i64,
+    /// Whether etcd stores the value encrypted.
+    pub is_encrypted: bool,
 }
 
 /// A decoded object.
@@ -70,7 +72,7 @@ impl Decoder {
         let key = ObjectKey::parse(origin.relative_key.as_bytes())?;
         let plaintext = value.unwrap_or_default();
         // Drop unknown fields if the resource has redaction rules, because such a field could contain a credential.
-        let keeps_unknown_fields = |resource: &GroupResource| self.policy.rules_for(resource).is_none();
+        let keeps_unknown_fields = |resource: &GroupResource| self.policy.rules_for_object(resource, origin.is_encrypted).next().is_none();
         let parsed = Parsed::from_etcd(&key, plaintext, keeps_unknown_fields, self.keep_managed_fields);
         let (resource, namespace) = parsed.locate(&key);
         if self.excludes(&resource) {
@@ -86,7 +88,7 @@ impl Decoder {
             ..Row::default()
         };
         Some(match value {
-            Ok(_) => self.finish(origin.cluster, row, parsed, 2 * plaintext.len()),
+            Ok(_) => self.finish(origin.cluster, row, parsed, origin.is_encrypted, 2 * plaintext.len()),
             Err(reason) => {
                 let row = rows::build_flagged_row(origin.cluster, row, &Node::Null, Flag::CannotBeDecrypted, reason);
                 Decoded { row, unknown_fields: 0, defines: None }
@@ -125,7 +127,7 @@ impl Decoder {
             revision: metadata.get("resourceVersion").str().parse().unwrap_or(0),
             ..Row::default()
         };
-        Some(self.finish(cluster, row, parsed, json.len() + 128))
+        Some(self.finish(cluster, row, parsed, false, json.len() + 128))
     }
 
     /// Whether objects of this resource get no rows.
@@ -147,7 +149,7 @@ impl Decoder {
     }
 
     /// Converts, prunes and redacts an object, and completes its row.
-    fn finish<'a>(&self, cluster: &'a str, row: Row, mut parsed: Parsed<'a>, size_hint: usize) -> Decoded {
+    fn finish<'a>(&self, cluster: &'a str, row: Row, mut parsed: Parsed<'a>, is_encrypted: bool, size_hint: usize) -> Decoded {
         parsed.normalize(self.keep_managed_fields);
         parsed.remove_last_applied();
         let Parsed { mut object, mut problem, unknown_fields } = parsed;
@@ -160,7 +162,7 @@ impl Decoder {
         let is_definition =
             row.resource.resource == "customresourcedefinitions" && row.resource.group == "apiextensions.k8s.io";
         let defines = is_definition.then(|| convert::defined_kind(&object)).flatten();
-        if self.redact(&row.resource, &mut object) {
+        if self.redact(&row.resource, is_encrypted, &mut object) {
             mark::add_marks(&mut object, &row.resource);
         }
         let row = match problem {
@@ -173,13 +175,16 @@ impl Decoder {
     }
 
     /// Redacts an object in place, and returns whether a rule matched. This is idempotent.
-    fn redact(&self, resource: &GroupResource, object: &mut Node<'_>) -> bool {
-        let Some(resource_rules) = self.policy.rules_for(resource) else { return false };
+    fn redact(&self, resource: &GroupResource, is_encrypted: bool, object: &mut Node<'_>) -> bool {
+        let mut all_rules = self.policy.rules_for_object(resource, is_encrypted).peekable();
+        if all_rules.peek().is_none() {
+            return false;
+        }
         // Remove the cluster annotation so that it is not redacted. It is added again when the row is built.
         if let Some(annotations) = object.get_mut("metadata").and_then(|metadata| metadata.get_mut("annotations")) {
             annotations.take(CLUSTER_ANNOTATION);
         }
-        resource_rules.redact(object)
+        all_rules.fold(false, |found, rules| found | rules.redact(object))
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use common_decode::mark::mark_old_uids;
 use common_etcd::Etcd;
 use common_text::{count, escape, wrap};
 use etcd_sync_config::Config;
@@ -106,7 +107,7 @@ async fn created_keys(etcd: &Etcd, values: &EarlierValues, earlier: &[&Bytes]) -
 
 impl DiffReport {
     fn add(&mut self, key: &[u8], difference: Option<Difference>, options: &ViewArgs) {
-        let Some(difference) = difference else {
+        let Some(mut difference) = difference else {
             self.equal += 1;
             return;
         };
@@ -118,14 +119,17 @@ impl DiffReport {
         let key = printable(key);
         match options.output {
             ViewOutput::Yaml => show(&patch(&key, &difference)),
-            ViewOutput::Json => self.differences.push(DifferenceJson {
-                key,
-                state,
-                hidden_values_differ: difference.hidden_values_differ,
-                notes: notes(&difference),
-                earlier: difference.earlier.content.clone(),
-                live: difference.live.as_ref().map(|live| live.content.clone()),
-            }),
+            ViewOutput::Json => {
+                mark_old_uids(&mut difference.earlier.content);
+                self.differences.push(DifferenceJson {
+                    key,
+                    state,
+                    hidden_values_differ: difference.hidden_values_differ,
+                    notes: notes(&difference),
+                    earlier: difference.earlier.content,
+                    live: difference.live.map(|live| live.content),
+                });
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use common_decode::mark::mark_old_uids;
 use common_text::{count, escape};
 use etcd_sync_config::Config;
 use etcd_sync_core::etcd::kv::printable;
@@ -43,13 +44,13 @@ pub(super) async fn run(config: &Config, ShowArgs { view, export }: &ShowArgs) -
     let mut is_complete = !values.is_incomplete;
     // The first key and the number of keys, for each reason.
     let mut omissions: BTreeMap<String, (String, u64)> = BTreeMap::new();
-    let mut bound_volumes = 0;
+    let mut marked = 0;
     for key in keys {
         let mut document = viewer.show(&values.get(key).await?);
         if *export {
             document.export();
         }
-        bound_volumes += u64::from(document.is_bound_volume());
+        marked += u64::from(mark_old_uids(&mut document.content));
         let mut comment = String::new();
         if let Some(omission) = &document.omission {
             is_complete &= !matches!(omission, Omission::Undecryptable(_));
@@ -67,14 +68,14 @@ pub(super) async fn run(config: &Config, ShowArgs { view, export }: &ShowArgs) -
         remark(&labelled("NOTE: ", &note));
         report.notes.push(note);
     }
-    if bound_volumes > 0 {
-        let warning = format!(
-            "Do not apply this output: it has {} with the UID of a claim. A claim that kubectl creates has another UID, so \
-             the controller releases the volume, and may DELETE ITS DISK. Use `etcd-sync rewind restore`, or pass --export.",
-            count(bound_volumes, "volume")
+    if marked > 0 {
+        let note = format!(
+            "API servers refuse {} with the UID of an owner or a claim, because applying those can destroy disks. Use \
+             `etcd-sync rewind restore`, or pass --export.",
+            count(marked, "object")
         );
-        remark(&labelled("WARNING: ", &warning));
-        report.notes.push(warning);
+        remark(&labelled("NOTE: ", &note));
+        report.notes.push(note);
     }
     Ok(Ending::new(report, Ok(CommandOutcome::success_if(is_complete))))
 }

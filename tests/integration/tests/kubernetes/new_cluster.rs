@@ -156,6 +156,8 @@ async fn check_application(cluster: &Fixture, login: &Value) -> Result<()> {
 async fn exported_volume_binds_to_a_new_claim(cluster: &Fixture) -> Result<()> {
     cluster.succeed("kubectl -n shop delete statefulset db --cascade=foreground").await?;
     cluster.succeed("kubectl -n shop delete pvc data-db-0; kubectl delete pv disk").await?;
+    let refused = cluster.shell("etcd-sync rewind show --from snapshot.db --kind pv | kubectl apply -f -").await?;
+    ensure!(refused.code == Some(1) && refused.stderr.contains("old UID, do not apply"), "{refused:?}");
     for kind in ["pv", "pvc"] {
         let show = format!("etcd-sync rewind show --from snapshot.db --kind {kind} --export");
         cluster.succeed(&format!("{show} | kubectl apply -f -")).await?;

@@ -129,12 +129,6 @@ impl Viewer<'_> {
 }
 
 impl Document {
-    /// Whether this is a volume that names the UID of its claim. If no claim has that UID, the controller releases the
-    /// volume, and may destroy its disk.
-    pub fn is_bound_volume(&self) -> bool {
-        self.content["kind"] == "PersistentVolume" && self.content.pointer("/spec/claimRef/uid").is_some()
-    }
-
     /// Removes the fields that the server sets, and those that name old UIDs. A volume gets the policy `Retain`.
     pub fn export(&mut self) {
         let is_volume = self.content["kind"] == "PersistentVolume";

@@ -1,12 +1,30 @@
 //! Old versions and deleted objects.
 
 use anyhow::{Context, Result};
+use etcd_sync_catalog_core::decode::OLD_UID;
 use etcd_sync_catalog_core::query::format_time;
 use etcd_sync_harness::catalog::{Database, PRIMARY};
 use serde_json::{Value, json};
 
 use super::client::{RESOURCES, Server, encode};
 use super::seed::{Seed, object};
+
+#[tokio::test]
+async fn deleted_volume_cannot_be_applied() -> Result<()> {
+    let mut seed = Seed::new(Database::sqlite()?).await?;
+    let mut volume = object("v1/PersistentVolume", "disk");
+    volume["spec"] = json!({"claimRef": {"namespace": "shop", "name": "data", "uid": "old"}});
+    seed.put(PRIMARY, std::slice::from_ref(&volume)).await?;
+    seed.delete(PRIMARY, &volume).await?;
+    let server = Server::start(&seed.database, &[]).await?;
+    let path = format!("{RESOURCES}/clusters/site-a/api/v1/persistentvolumes?removed=true");
+    assert_eq!(server.admin.json(&path).await?["items"][0]["metadata"]["annotations"][OLD_UID], "true");
+    for command in [&["search", "--removed"][..], &["history", PRIMARY, "persistentvolumes", "disk"]] {
+        let output = seed.database.command(&[command, &["-o", "json"]].concat()).await?;
+        assert!(output.stdout.contains(OLD_UID), "{output:?}");
+    }
+    Ok(())
+}
 
 #[tokio::test]
 async fn old_object_versions_are_served_only_within_retained_history() -> Result<()> {

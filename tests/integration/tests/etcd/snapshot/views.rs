@@ -44,6 +44,36 @@ async fn values_stay_hidden_and_control_characters_escaped() -> Result<()> {
 }
 
 #[tokio::test]
+async fn objects_with_an_old_uid_are_marked_unless_they_are_exported() -> Result<()> {
+    const MARK: &str = "refers to an old UID, do not apply";
+    let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "owner"});
+    let bound = |claim: Value| json!({"spec": {"claimRef": claim, "persistentVolumeReclaimPolicy": "Delete"}});
+    let objects = [
+        ("persistentvolumes/bound", "v1/PersistentVolume", bound(json!({"name": "data", "uid": "claim"}))),
+        ("persistentvolumes/reserved", "v1/PersistentVolume", bound(json!({"name": "other"}))),
+        (
+            "persistentvolumeclaims/shop/data",
+            "v1/PersistentVolumeClaim",
+            json!({"metadata": {"ownerReferences": [owner]}}),
+        ),
+        ("configmaps/shop/settings", "v1/ConfigMap", json!({})),
+    ];
+    let site = Site::start().await?;
+    for (key, kind, fields) in &objects {
+        site.put(&format!("/registry/{key}"), kind, fields.clone()).await?;
+    }
+    site.save().await?;
+    for (key, ..) in &objects {
+        site.etcd.delete(&format!("/registry/{key}")).await?;
+    }
+    for (words, marks) in [("show", 2), ("show --show-values -o json", 2), ("diff -o json", 2), ("show --export", 0)] {
+        let output = site.live(words).await?;
+        ensure!(output.stdout.contains("reserved") && output.stdout.matches(MARK).count() == marks, "{output:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn prefixes_of_openshift_are_found_and_its_kinds_are_shown_by_metadata_and_restored() -> Result<()> {
     const ROUTE: &str = "/openshift.io/routes/shop/web";
     let field = |number: u8, bytes: &[u8]| [&[(number << 3) | 2, bytes.len() as u8], bytes].concat();
