@@ -165,10 +165,16 @@ impl Reader<'_> {
         for feed in feeds {
             let name = Reference { namespace: feed.namespace.clone(), name: feed.name.clone() };
             if feed.kind == "HelmChart"
-                && let Some(chart) = self.get::<apps::HelmChart, Stored<Value>>(&name).await?
+                && let Some(chart) = self.get::<apps::HelmChart, Value>(&name).await?
             {
-                let chart =
-                    json!({"apiVersion": names::API_VERSION, "kind": feed.kind, "metadata": name, "spec": chart.spec});
+                // These fields tell the planner when the chart was edited. They do not reach the children.
+                let mut metadata = json!(name);
+                for field in ["uid", "creationTimestamp", "managedFields"] {
+                    metadata[field] = chart["metadata"][field].clone();
+                }
+                let chart = json!({
+                    "apiVersion": names::API_VERSION, "kind": feed.kind, "metadata": metadata, "spec": chart["spec"],
+                });
                 sources.push(Source { feed: Feed::of(&chart), objects: vec![chart] });
             } else if feed.kind == SERVICE_IMPORT && self.services && is_valid(&name) {
                 let objects = crate::services::feed(self.parent, &name.namespace, &name.name).await?;

@@ -19,7 +19,7 @@ pub const UNINSTALLED: &str = "uninstalled";
 /// How long the ledger remembers an uninstallation.
 const RETENTION_MS: i64 = 30 * 24 * 3600 * 1000;
 /// The tolerated skew of a user's clock. A confirmation with a later time would turn the protection off, and is ignored.
-const MAX_SKEW_MS: i64 = 300_000;
+pub(crate) const MAX_SKEW_MS: i64 = 300_000;
 
 /// A desired state of one Description or HelmRelease.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::chart_edit::ChartEdit;
 use super::input::{Input, Metadata, Source, Stored};
 use super::problem::Problem;
 use crate::distribution::deploy::objects::MAX_TRACKED;
@@ -30,6 +31,8 @@ pub struct ResolvedFeed<'a> {
     pub raw: Raw,
     /// A hash of the object and of the Subscription's UID and generation.
     pub hash: String,
+    /// The last edit, if the object is a HelmChart.
+    pub edit: Option<ChartEdit>,
     /// The overrides for all clusters.
     pub overrides: Vec<&'a Stored<OverrideSpec>>,
 }
@@ -66,6 +69,7 @@ pub fn resolve<'a>(
                 deployer: if is_chart { Deployer::Helm } else { Deployer::Generic },
                 is_exact,
                 hash: names::hash(format!("{} {} {}", subscription.uid, subscription.generation, names::hash(&raw.0))),
+                edit: is_chart.then(|| ChartEdit::of(object, subscription, input.now_ms)).flatten(),
                 overrides: overrides(input, &id),
                 id,
                 raw,

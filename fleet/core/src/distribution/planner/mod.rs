@@ -4,6 +4,7 @@
 
 mod action;
 mod brake;
+mod chart_edit;
 mod chart_versions;
 mod claims;
 mod confirmation;

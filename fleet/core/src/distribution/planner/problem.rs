@@ -3,8 +3,8 @@
 use crate::distribution::deploy::objects::MAX_TRACKED;
 use crate::distribution::model::{Feed, Reference};
 use crate::distribution::names::{
-    APPROVE_UNINSTALL_ANNOTATION, CONFIRM_LABELS_ANNOTATION, MAX_CLUSTERS, MAX_FEEDS, MAX_OVERRIDES, MAX_SHARES,
-    MAX_STAGES, UNINSTALL_ANNOTATION,
+    APPROVE_UNINSTALL_ANNOTATION, CONFIRM_LABELS_ANNOTATION, CONFIRM_OLDER_ANNOTATION, MAX_CLUSTERS, MAX_FEEDS,
+    MAX_OVERRIDES, MAX_SHARES, MAX_STAGES, UNINSTALL_ANNOTATION,
 };
 use crate::distribution::overrides::OverrideError;
 use crate::distribution::selector::InvalidSelector;
@@ -122,6 +122,11 @@ pub enum Problem {
         "the targetNamespace of the installed HelmChart {0} has changed; restore it, or remove the feed and add it again"
     )]
     MovedRelease(Reference),
+    #[error(
+        "{0} is older than the deployed one, as after a switch if its namespace is not synchronized; update it, or deploy it \
+         by annotating the Subscription with {CONFIRM_OLDER_ANNOTATION}=$(date +%s)"
+    )]
+    OlderChart(Feed),
     #[error("the chartPullSecret of the HelmChart {0} must be in the HelmChart's namespace")]
     ForeignSecret(Reference),
     #[error(

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::action::Event;
+use super::chart_edit::ChartEdit;
 use super::division::Replicas;
 use super::feeds::{ResolvedFeed, encode_for_child};
 use super::input::{Cluster, Description, Metadata, Stored};
@@ -57,6 +58,8 @@ pub struct Inputs {
     result: String,
     /// The [`OverrideLayer::id`] of each override in effect.
     pub applied: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    edit: Option<ChartEdit>,
 }
 
 impl<'a> Renderer<'a> {
@@ -124,9 +127,14 @@ impl<'a> Renderer<'a> {
             // not replace it.
             return Err(Problem::MissingFeed(item.id.clone()));
         }
+        let edit = item.edit.clone();
+        let mut deployed_edits = candidates.iter().filter_map(|(inputs, _)| inputs.edit.as_ref());
+        if edit.as_ref().is_some_and(|edit| deployed_edits.any(|deployed| edit.is_older_copy_of(deployed))) {
+            return Err(Problem::OlderChart(item.id.clone()));
+        }
         if let Some((inputs, entry)) = same_group.into_iter().find(|(inputs, _)| inputs.source == item.hash) {
             if inputs.result == entry.hash(&layers) {
-                return Ok((inputs.clone(), entry.clone()));
+                return Ok((Inputs { edit, ..inputs.clone() }, entry.clone()));
             }
             layers = layers::without_deferred_changes(&layers, &inputs.applied, self.saved)
                 .ok_or_else(|| Problem::MissingCopy(item.id.clone()))?;
@@ -136,7 +144,7 @@ impl<'a> Renderer<'a> {
         let group = item.id.group().to_owned();
         let source = item.hash.clone();
         let result = entry.hash(&layers);
-        Ok((Inputs { object, group, source, result, applied: applied_layer_ids }, entry))
+        Ok((Inputs { object, group, source, result, applied: applied_layer_ids, edit }, entry))
     }
 }
 

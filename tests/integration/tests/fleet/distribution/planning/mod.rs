@@ -1,5 +1,6 @@
 //! Planning of Descriptions and HelmReleases from a Subscription.
 
+mod chart_copies;
 mod deployers;
 mod division;
 mod invariants;
