@@ -10,20 +10,26 @@ pub const NAMESPACE: &str = "kube-public";
 /// The name of the ConfigMap.
 pub const NAME: &str = "etcd-sync";
 
-/// The key of the ConfigMap's data that lists the namespaces that are not synchronized, one pattern on each line.
-const LOCAL_NAMESPACES: &str = "localNamespaces";
-
 /// The gate of a standby.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gate {
     /// Patterns of the namespaces that are not synchronized. A gate that was made by hand or before 0.7.0 has none.
     pub local_namespaces: Option<Vec<String>>,
+    /// The synchronizer's rules, if they can copy objects from those namespaces.
+    pub rules: Vec<String>,
+    /// Whether the synchronizer has `--workload-clusters`.
+    pub workload_clusters: bool,
 }
 
 impl From<ConfigMap> for Gate {
     fn from(config_map: ConfigMap) -> Gate {
-        let listed = config_map.data.as_ref().and_then(|data| data.get(LOCAL_NAMESPACES));
-        Gate { local_namespaces: listed.map(|listed| listed.lines().map(str::to_owned).collect()) }
+        let data = config_map.data.unwrap_or_default();
+        let lines = |key: &str| data.get(key).map(|text| Vec::from_iter(text.lines().map(str::to_owned)));
+        Gate {
+            local_namespaces: lines("localNamespaces"),
+            rules: lines("rules").unwrap_or_default(),
+            workload_clusters: data.get("workloadClusters").is_some_and(|value| value == "true"),
+        }
     }
 }
 

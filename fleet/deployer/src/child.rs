@@ -8,7 +8,7 @@ use common_runtime::pem;
 use common_text::{causes, escape_json};
 use etcd_sync_fleet_api::apps::{Feed, HelmReleaseSpec};
 use etcd_sync_fleet_core::distribution::deploy::redact::redact;
-use etcd_sync_fleet_core::distribution::deploy::standby::{Standby, has_local_labels};
+use etcd_sync_fleet_core::distribution::deploy::standby::has_local_labels;
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Method, Request, StatusCode};
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 use crate::error::{Error, Result, with_rbac_advice};
 use crate::relay::{Dial, Relay};
+use crate::standby::Standby;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
@@ -61,16 +62,21 @@ impl Child {
         let relay = Relay::start(access.dial.clone()).await.map_err(|error| client_error(error.into()))?;
         let mut child = Child { client: client(&access, &relay).map_err(client_error)?, access, relay, standby: None };
         child.get("reach the child", "/version").await.map_err(|error| Error::Unavailable(error.to_string()))?;
-        child.standby = child.read_gate().await.map_err(|error| Error::Unavailable(error.to_string()))?;
+        let gate = child.read_gate().await.map_err(|error| Error::Unavailable(error.to_string()))?;
+        child.standby = gate.map(Standby::new).transpose()?;
         Ok(child)
     }
 
-    /// Reads the gate again; `None` if the child is no standby.
-    pub async fn read_gate(&self) -> Result<Option<Standby>> {
+    /// Whether the gate is still as it was at the start of the attempt.
+    pub async fn has_same_gate(&self) -> Result<bool> {
+        Ok(self.read_gate().await?.as_ref() == self.standby.as_ref().map(|standby| &standby.gate))
+    }
+
+    async fn read_gate(&self) -> Result<Option<Gate>> {
         let path = format!("/api/v1/namespaces/{}/configmaps/{}", gate::NAMESPACE, gate::NAME);
         let Some(found) = self.get("tell whether the child is a standby", &path).await? else { return Ok(None) };
         let config_map: ConfigMap = serde_json::from_value(found).unwrap_or_default();
-        Ok(Some(Standby::new(Gate::from(config_map).local_namespaces)))
+        Ok(Some(Gate::from(config_map)))
     }
 
     /// Whether the deployer manages a listed object, rather than the synchronizer.

@@ -22,6 +22,7 @@ mod removal;
 mod requests;
 mod resources;
 mod slots;
+mod standby;
 mod storage;
 
 pub use charts::look_up_charts;

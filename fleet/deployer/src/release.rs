@@ -223,8 +223,7 @@ async fn is_wanted(parent: &Parent, release: &HelmRelease) -> Result<bool> {
 async fn await_slot<'a>(parent: &Parent, child: &Child, helm: &'a Helm, release: &HelmRelease) -> Result<Slot<'a>> {
     let slot = helm.slot(&release.metadata, &release.spec.options).await?;
     let current = parent.get::<HelmRelease>(&release.name_any()).await?;
-    let is_unchanged =
-        current.is_some_and(|current| current.spec == release.spec) && child.read_gate().await? == child.standby;
+    let is_unchanged = current.is_some_and(|current| current.spec == release.spec) && child.has_same_gate().await?;
     is_unchanged.then_some(slot).ok_or(Error::Postponed)
 }
 

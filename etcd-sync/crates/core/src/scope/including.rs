@@ -49,6 +49,21 @@ impl Scope {
         self.excluded_namespaces.iter().map(String::as_str).chain(filtered).collect()
     }
 
+    /// The operator's rules for Kubernetes objects, as they would be written for the prefix `/registry/`. There are none unless
+    /// a rule includes something.
+    pub fn portable_rules(&self) -> Vec<String> {
+        let portable = |rule: &Rule| {
+            let Some(key) = rule.key() else { return Some(rule.text().to_owned()) };
+            let (prefix, _) = self.split(key.as_bytes())?;
+            Some(rule.text().replacen(prefix, "/registry/", 1))
+        };
+        let given = &self.rules[..self.fingerprint_source.config.rules.len()];
+        if !given.iter().any(|rule| rule.includes() && portable(rule).is_some()) {
+            return Vec::new();
+        }
+        given.iter().filter_map(portable).collect()
+    }
+
     /// As [`Scope::rule_of`], but `None` for an include rule that leaves the key filtered.
     pub fn effective_rule_of(&self, key: &[u8], header: Option<&Header>) -> Option<usize> {
         self.rule_of(key, header).filter(|&index| !self.rules[index].includes() || self.in_scope(key))

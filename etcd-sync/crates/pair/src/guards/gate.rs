@@ -30,12 +30,11 @@ impl Guards<'_> {
 
     /// Writes the gates that are missing or outdated. Returns whether there were any.
     pub async fn write_gates(&self, scope: &Scope, fence: &[Compare]) -> Result<bool, GuardError> {
-        let local_namespaces = &scope.local_namespaces();
         let mut compares = fence.to_vec();
         let mut ops = Vec::new();
-        for (gate, revision) in self.needed_gates(local_namespaces).await? {
+        for (gate, revision) in self.needed_gates(scope).await? {
             let sample = self.config_map_sample(gate).await?;
-            match gate.value(&self.encryption.keyring, sample.as_ref(), local_namespaces, now_ms()) {
+            match gate.value(&self.encryption.keyring, sample.as_ref(), scope, now_ms()) {
                 Some(value) => ops.push(Op::Put { key: gate.key(), value, lease: 0 }),
                 None if revision == 0 => return Err(GuardError::UnencryptableGate),
                 None => {}
@@ -45,14 +44,14 @@ impl Guards<'_> {
         let exists = |(_, revision): &(Gate<'_>, i64)| *revision != 0;
         match self.commit(&compares, ops).await {
             // Another process was faster.
-            Err(GuardError::Fenced) if self.needed_gates(local_namespaces).await?.iter().all(exists) => Ok(false),
+            Err(GuardError::Fenced) if self.needed_gates(scope).await?.iter().all(exists) => Ok(false),
             result => result,
         }
     }
 
     /// The gates to write, each with the revision of its outdated value, or 0. A prefix without the Namespace has no API
     /// server that serves a gate.
-    async fn needed_gates(&self, local_namespaces: &[&str]) -> Result<Vec<(Gate<'_>, i64)>, Error> {
+    async fn needed_gates(&self, scope: &Scope) -> Result<Vec<(Gate<'_>, i64)>, Error> {
         let gates = Gate::all(&self.prefixes);
         let keys: Vec<Bytes> = gates.iter().flat_map(|gate| [gate.key(), gate.namespace_key()]).collect();
         let found: Vec<Option<KeyValue>> = self.etcd.get_many(keys, 0).try_collect().await?;
@@ -66,7 +65,7 @@ impl Guards<'_> {
                 }
                 [Some(stored), _] => {
                     self.encryption.unwrap_keys(std::slice::from_ref(stored)).await;
-                    if gate.is_outdated(&self.encryption.keyring, stored, local_namespaces) {
+                    if gate.is_outdated(&self.encryption.keyring, stored, scope) {
                         needed.push((gate, stored.mod_revision));
                     }
                 }
