@@ -68,7 +68,7 @@ agent:
   parentURL: ""
   token: ""
   # The parent's CAs, in PEM or as hashes (sha256:HEX). For a pair, give those of both clusters. If both values are empty, the
-  # agent trusts the first CA that it sees.
+  # token must be a bootstrap token that has signed the parent's ConfigMap kube-public/cluster-info, as with kubeadm.
   caBundle: ""
   caHashes: []
   # The name and labels of the ManagedCluster. Empty: a generated name.

@@ -58,10 +58,5 @@ metadata:
     app.kubernetes.io/version: "0.8.0"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "clusternet:system:root-ca"}
 subjects:
-  - kind: Group
-    name: system:bootstrappers:clusternet:register-cluster-token
-  - kind: ServiceAccount
-    name: cluster-bootstrap-use
-    namespace: clusternet-system
   - kind: User
     name: system:anonymous

@@ -9,5 +9,6 @@ stringData:
   parentURL: "${PARENTURL}"
   # A bootstrap token, or the token of the service account cluster-bootstrap-use.
   regToken: "${REGTOKEN}"
-  # Hashes of the parent's CAs, as for `kubeadm join`: sha256:HEX,sha256:HEX. Empty: the agent trusts the first CA that it sees.
+  # Hashes of the parent's CAs, as for `kubeadm join`: sha256:HEX,sha256:HEX.
+  # Empty: regToken must be a bootstrap token that has signed kube-public/cluster-info in the parent.
   caHash: "${CAHASH}"

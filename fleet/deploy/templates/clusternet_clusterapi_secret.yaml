@@ -11,5 +11,6 @@ stringData:
   parentURL: "${PARENTURL}"
   # The registration token. The hub copies it to every namespace that has a provisioned Cluster.
   regToken: "${REGTOKEN}"
-  # Hashes of the parent's CAs, as for `kubeadm join`: sha256:HEX,sha256:HEX. Empty: each agent trusts the first CA that it sees.
+  # Hashes of the parent's CAs, as for `kubeadm join`: sha256:HEX,sha256:HEX.
+  # Empty: regToken must be a bootstrap token that has signed kube-public/cluster-info in the parent.
   caHash: "${CAHASH}"

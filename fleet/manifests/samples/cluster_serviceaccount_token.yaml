@@ -1,5 +1,5 @@
 # A registration token for a parent without bootstrap tokens. Kubernetes writes it to the key `token` of the Secret.
-# It does not expire, but it is not valid in the standby after a failover.
+# It does not expire, but it is not valid in the standby after a failover. Agents need the parent's CA or its hash with it.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -5,11 +5,13 @@
 {{ include "fleet.role" (merge (dict "name" "clusternet:system:bootstrapping" "namespace" "" "subjects" $subjects) $hub) }}
 rules:
   - {apiGroups: [clusters.clusternet.io], resources: [clusterregistrationrequests], verbs: [get, create]}
-{{- if .Values.hub.publishCA }}{{ $subjects = append $subjects (dict "kind" "User" "name" "system:anonymous") }}{{ end }}
-{{ include "fleet.role" (merge (dict "name" "clusternet:system:root-ca" "namespace" "kube-public" "subjects" $subjects) $hub) }}
+{{- if .Values.hub.publishCA }}
+{{- $anonymous := list (dict "kind" "User" "name" "system:anonymous") }}
+{{ include "fleet.role" (merge (dict "name" "clusternet:system:root-ca" "namespace" "kube-public" "subjects" $anonymous) $hub) }}
 rules:
   # An agent compares this certificate with its pinned hashes before it sends a token.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [kube-root-ca.crt], verbs: [get]}
+{{- end }}
 {{- with .Values.hub.bootstrapToken }}
 {{- $parts := splitList "." . }}
 ---
@@ -22,6 +24,7 @@ data:
   token-id: {{ first $parts | b64enc }}
   token-secret: {{ last $parts | b64enc }}
   usage-bootstrap-authentication: {{ b64enc "true" }}
+  usage-bootstrap-signing: {{ b64enc "true" }}
   auth-extra-groups: {{ b64enc $group }}
 {{- end }}
 {{- end }}

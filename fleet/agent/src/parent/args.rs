@@ -28,7 +28,7 @@ pub struct ParentArgs {
     cluster_reg_token: Option<String>,
     /// CA certificates of the parent.
     ///
-    /// Without a file or a hash, the CA is pinned on first use.
+    /// Without a file or a hash, the bootstrap token must have signed kube-public/cluster-info.
     #[arg(long, value_name = "FILE")]
     cluster_reg_ca_file: Option<PathBuf>,
     /// Hashes of the parent's CAs.

@@ -35,26 +35,32 @@ pub enum Failure {
     Waiting(String),
 }
 
-/// The verification of the parent's certificate.
-pub enum Trust {
-    /// Only these CA certificates (DER) are trusted.
-    Pinned(Vec<Vec<u8>>),
-    /// Any certificate is accepted. This is only for reading the published CA.
-    Unverified,
+/// Creates a client with its own connections, which trusts only these CA certificates (DER).
+pub fn client(url: &str, authorities: Vec<Vec<u8>>, token: &str) -> Result<Client, Failure> {
+    let mut config = config(url)?;
+    config.root_cert = Some(authorities);
+    config.auth_info.token = Some(token.to_owned().into());
+    build(config)
 }
 
-/// Creates a client with its own connections. An empty token makes it anonymous.
-pub fn client(url: &str, trust: Trust, token: &str) -> Result<Client, Failure> {
+/// Creates a client that accepts any certificate, and therefore has no credentials.
+pub fn unverified_client(url: &str) -> Result<Client, Failure> {
+    let mut config = config(url)?;
+    config.root_cert = Some(Vec::new());
+    config.accept_invalid_certs = true;
+    build(config)
+}
+
+fn config(url: &str) -> Result<Config, Failure> {
     let mut config =
         Config::new(url.parse().map_err(|error| Failure::Settings(format!("invalid parent URL: {error}")))?);
     config.proxy_url =
         proxy::from_environment(&config.cluster_url).map_err(|error| Failure::Settings(error.to_string()))?;
     config.connect_timeout = Some(CONNECT_TIMEOUT);
-    config.auth_info.token = (!token.is_empty()).then(|| token.to_owned().into());
-    (config.root_cert, config.accept_invalid_certs) = match trust {
-        Trust::Pinned(certificates) => (Some(certificates), false),
-        Trust::Unverified => (Some(Vec::new()), true),
-    };
+    Ok(config)
+}
+
+fn build(config: Config) -> Result<Client, Failure> {
     common_kube::low_latency_client(config)
         .map_err(|error| Failure::Refused(format!("cannot use the credentials for the parent: {}", causes(&error))))
 }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::args::{ParentArgs, Settings};
-use super::client::{Failure, Trust, client};
+use super::client::{Failure, client};
 use super::register::{self, ApprovedRegistration};
 use super::report::Reporter;
 use super::trust;
@@ -189,10 +189,6 @@ impl<'a> Connection<'a> {
     }
 
     fn client(&self, token: &str) -> Result<Client, Failure> {
-        client(
-            &self.settings.url,
-            Trust::Pinned(trust::trusted_certificates(&self.settings, &self.credentials.ca)),
-            token,
-        )
+        client(&self.settings.url, trust::trusted_certificates(&self.settings, &self.credentials.ca), token)
     }
 }

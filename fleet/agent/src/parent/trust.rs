@@ -1,27 +1,30 @@
 //! Selects the CAs against which the parent is verified.
 //!
-//! An API server does not send its CA certificate in the handshake. For a pinned hash and for trust on first use, the agent
-//! therefore reads the certificate that the cluster publishes, over a connection that is not verified.
+//! An API server does not send its CA certificate in the handshake. The agent therefore reads the certificate that the cluster
+//! publishes, without credentials, and accepts it if it has a pinned hash or the signature of the bootstrap token.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use common_runtime::pem;
+use etcd_sync_fleet_core::registration::BootstrapToken;
 use http_body_util::{BodyExt, Limited};
 use kube::config::Kubeconfig;
 use serde_json::Value;
-use tracing::{info, warn};
+use tracing::info;
 
 use super::args::Settings;
-use super::client::{Failure, Trust, call, client};
+use super::client::{Failure, call, unverified_client};
 
 /// The largest response that is read from a server that is not verified.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+const CLUSTER_INFO: &str = "cluster-info";
 
 type Certificates = Vec<Vec<u8>>;
 
 /// The trusted certificates: those of the CA file, and the stored ones that the settings still allow.
 pub fn trusted_certificates(settings: &Settings, stored: &str) -> Certificates {
-    let is_allowed = |der: &Vec<u8>| is_first_use(settings) || has_pinned_hash(settings, der);
+    let is_allowed = |der: &Vec<u8>| has_no_pins(settings) || has_pinned_hash(settings, der);
     let stored = parse_pem_certificates(stored)
         .into_iter()
         .filter(is_allowed)
@@ -31,14 +34,14 @@ pub fn trusted_certificates(settings: &Settings, stored: &str) -> Certificates {
 
 /// Reads the CA that the parent publishes, and returns `known` with that CA if the settings allow it.
 pub async fn discover_parent_ca(settings: &Settings, mut known: Certificates) -> Result<Certificates, Failure> {
-    if is_first_use(settings) && known.is_empty() {
-        return trust_on_first_use(settings).await;
+    // All children know the token, so its signature never replaces a CA.
+    if has_no_pins(settings) && known.is_empty() {
+        return fetch_signed_cas(settings).await;
     }
     if settings.ca_hashes.is_empty() {
         return Ok(known);
     }
-    // No token is sent before the parent is verified.
-    let published = fetch_published_cas(settings, "").await?;
+    let published = fetch_published_cas(&settings.url).await?;
     let matching: Certificates = published.iter().filter(|der| has_pinned_hash(settings, der)).cloned().collect();
     if matching.is_empty() {
         return Err(Failure::Tls(if published.is_empty() {
@@ -55,52 +58,58 @@ pub async fn discover_parent_ca(settings: &Settings, mut known: Certificates) ->
     Ok([known, matching].concat())
 }
 
-async fn trust_on_first_use(settings: &Settings) -> Result<Certificates, Failure> {
-    let mut found = fetch_published_cas(settings, "").await?;
+/// Reads the CAs in `cluster-info`, as `kubeadm join` does. Fails unless the registration token has signed them.
+async fn fetch_signed_cas(settings: &Settings) -> Result<Certificates, Failure> {
+    let unverified_error = |cause: &str| {
+        format!(
+            "cannot verify the parent, so no token was sent: {cause}. To verify it by its CA, set agent.caBundle or \
+             agent.caHashes in the chart, or caHash in the registration Secret"
+        )
+    };
+    let token = BootstrapToken::parse(&settings.token)
+        .ok_or_else(|| Failure::Settings(unverified_error("the registration token is not a bootstrap token")))?;
+    let data = fetch_config_map(&settings.url, CLUSTER_INFO).await?;
+    let signed = token.signed_kubeconfig(&data).and_then(ca_of_kubeconfig);
+    let found = parse_pem_certificates(&signed.unwrap_or_default());
     if found.is_empty() {
-        found = fetch_published_cas(settings, &settings.token).await?;
+        // The signature of a new token appears a moment later.
+        return Err(Failure::Waiting(unverified_error(if data.is_null() {
+            "anonymous clients cannot read the ConfigMap kube-public/cluster-info"
+        } else {
+            "kube-public/cluster-info has no CA that the token has signed; check the registration token, and that it has \
+             usage-bootstrap-signing"
+        })));
     }
-    if found.is_empty() {
-        let advice = "check the registration token and that the hub is installed, or set --cluster-reg-ca-file";
-        return Err(Failure::Refused(format!(
-            "cannot read the parent's CA from kube-public/kube-root-ca.crt; {advice}"
-        )));
-    }
-    // Any response shows that this CA has signed the server's certificate.
-    let verifying_client = client(&settings.url, Trust::Pinned(found.clone()), "")?;
-    match call("report its version", verifying_client.apiserver_version()).await {
-        Ok(_) | Err(Failure::Refused(_)) => {}
-        Err(failure) => return Err(failure),
-    }
-    warn!("pinned the parent's CA on first use; compare its fingerprint with the parent's: {}", hashes(&found));
+    info!("verified the parent's CA {} with the bootstrap token", hashes(&found));
     Ok(found)
 }
 
-async fn fetch_published_cas(settings: &Settings, token: &str) -> Result<Certificates, Failure> {
-    let client = client(&settings.url, Trust::Unverified, token)?;
-    for name in ["kube-root-ca.crt", "cluster-info"] {
-        let read = async {
-            let request = http::Request::get(format!("/api/v1/namespaces/kube-public/configmaps/{name}"));
-            let response = client.send(request.body(Vec::new().into()).map_err(kube::Error::HttpError)?).await?;
-            Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await.map_err(kube::Error::Service)
-        };
-        let object: Value = serde_json::from_slice(&call("publish its CA", read).await?.to_bytes()).unwrap_or_default();
-        if let Some(text) = ca_of_config_map(&object["data"]) {
-            return Ok(parse_pem_certificates(&text));
-        }
+async fn fetch_published_cas(url: &str) -> Result<Certificates, Failure> {
+    if let Some(text) = fetch_config_map(url, "kube-root-ca.crt").await?["ca.crt"].as_str() {
+        return Ok(parse_pem_certificates(text));
     }
-    Ok(Vec::new())
+    let text = fetch_config_map(url, CLUSTER_INFO).await?["kubeconfig"].as_str().and_then(ca_of_kubeconfig);
+    Ok(parse_pem_certificates(&text.unwrap_or_default()))
 }
 
-/// Extracts the CA from `ca.crt`, or from the kubeconfig in kubeadm's `cluster-info`.
-fn ca_of_config_map(data: &Value) -> Option<String> {
-    data["ca.crt"].as_str().map(str::to_owned).or_else(|| {
-        let cluster = Kubeconfig::from_yaml(data["kubeconfig"].as_str()?).ok()?.clusters.pop()?.cluster?;
-        String::from_utf8(STANDARD.decode(cluster.certificate_authority_data?).ok()?).ok()
-    })
+/// Reads the data of a ConfigMap in `kube-public`. It is null if the ConfigMap is missing or forbidden.
+async fn fetch_config_map(url: &str, name: &str) -> Result<Value, Failure> {
+    let client = unverified_client(url)?;
+    let read = async {
+        let request = http::Request::get(format!("/api/v1/namespaces/kube-public/configmaps/{name}"));
+        let response = client.send(request.body(Vec::new().into()).map_err(kube::Error::HttpError)?).await?;
+        Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await.map_err(kube::Error::Service)
+    };
+    let object: Value = serde_json::from_slice(&call("publish its CA", read).await?.to_bytes()).unwrap_or_default();
+    Ok(object["data"].clone())
 }
 
-fn is_first_use(settings: &Settings) -> bool {
+fn ca_of_kubeconfig(text: &str) -> Option<String> {
+    let cluster = Kubeconfig::from_yaml(text).ok()?.clusters.pop()?.cluster?;
+    String::from_utf8(STANDARD.decode(cluster.certificate_authority_data?).ok()?).ok()
+}
+
+fn has_no_pins(settings: &Settings) -> bool {
     settings.ca_certificates.is_empty() && settings.ca_hashes.is_empty()
 }
 
@@ -120,15 +129,13 @@ fn parse_pem_certificates(text: &str) -> Certificates {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn parent_ca_is_extracted_from_cluster_info_config_map() {
         let kubeconfig = "apiVersion: v1\nclusters:\n- cluster:\n    certificate-authority-data: UEVN\n  name: \"\"\n\
                           contexts: null\ncurrent-context: \"\"\nkind: Config\nusers: null\n";
-        assert_eq!(ca_of_config_map(&json!({"kubeconfig": kubeconfig})).as_deref(), Some("PEM"));
-        assert_eq!(ca_of_config_map(&json!({"kubeconfig": "["})), None);
+        assert_eq!(ca_of_kubeconfig(kubeconfig).as_deref(), Some("PEM"));
+        assert_eq!(ca_of_kubeconfig("["), None);
     }
 }

@@ -4,6 +4,7 @@ use anyhow::{Result, anyhow, ensure};
 use common_runtime::input::TOKEN_BYTES_MAX;
 use common_text::encoding;
 use etcd_sync_fleet_api::{flags, url};
+use etcd_sync_fleet_core::registration::BootstrapToken;
 use k8s_openapi::api::core::v1::Secret;
 
 /// The longest image name, URL or list of hashes.
@@ -23,10 +24,15 @@ impl Settings {
     pub fn parse(secret: &Secret) -> Result<Settings> {
         let url = word(secret, "parentURL", MAX_VALUE_BYTES)?;
         let hashes = text(secret, "caHash", MAX_VALUE_BYTES)?;
+        let token = word(secret, "regToken", TOKEN_BYTES_MAX)?;
+        ensure!(
+            !hashes.is_empty() || BootstrapToken::parse(&token).is_some(),
+            "regToken is not a bootstrap token, so agents cannot verify the parent with it; set caHash"
+        );
         Ok(Settings {
             image: word(secret, "image", MAX_VALUE_BYTES)?,
             parent_url: url::https(&url).map_err(|problem| anyhow!("parentURL: {problem}"))?,
-            token: word(secret, "regToken", TOKEN_BYTES_MAX)?,
+            token,
             ca_hashes: flags::ca_hashes(&hashes).map_err(|problem| anyhow!("caHash: {problem}"))?,
         })
     }
@@ -54,7 +60,8 @@ mod tests {
     use super::*;
 
     fn error(key: &str, value: &str) -> Option<String> {
-        let data = [("image", "fleet:1\n"), ("parentURL", "https://a.test"), ("regToken", "token"), (key, value)];
+        let token = "abcdef.0123456789abcdef";
+        let data = [("image", "fleet:1\n"), ("parentURL", "https://a.test"), ("regToken", token), (key, value)];
         let data = data.map(|(key, value)| (key.to_owned(), ByteString(value.into())));
         Settings::parse(&Secret { data: Some(data.into()), ..Secret::default() }).err().map(|error| error.to_string())
     }
@@ -67,6 +74,7 @@ mod tests {
             ("image", "", "not set"),
             ("image", "hidden\ncommand: [sh]", "one word"),
             ("regToken", "${REGTOKEN}", "not set"),
+            ("regToken", "hidden", "set caHash"),
             ("parentURL", "https://user:hidden@a.test", "HTTPS URL"),
             ("caHash", "hidden", "sha256"),
         ] {

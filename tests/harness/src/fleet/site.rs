@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::cluster_info::cluster_info;
 use super::manifests::{create_missing, manifests};
 use super::program::{LaunchConfig, Program};
 use crate::daemon::{Output, run_program};
@@ -92,11 +93,12 @@ impl Site {
         create_missing(self.api(), objects).await
     }
 
-    /// Creates the objects of `deploy/hub` and [`BOOTSTRAP_TOKEN`], and publishes the CA as a controller manager does.
+    /// Creates the objects of `deploy/hub` and [`BOOTSTRAP_TOKEN`], and publishes the CA as kubeadm and a controller manager do.
     pub async fn install_hub(&self) -> Result<()> {
         let mut root_ca = objects::config_map("kube-public", "kube-root-ca.crt", &[]);
         root_ca["data"] = json!({"ca.crt": std::fs::read_to_string(self.plane.authority_file())?});
         self.create_missing(&[objects::namespace("kube-public"), root_ca]).await?;
+        self.create_missing(&cluster_info(&self.plane, Some(BOOTSTRAP_TOKEN))?).await?;
         self.create_missing(&manifests("deploy/hub", &[])?).await?;
         self.create_missing(&manifests("manifests/samples/cluster_bootstrap_token.yaml", &[])?).await
     }

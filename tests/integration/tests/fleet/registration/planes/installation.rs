@@ -3,13 +3,14 @@
 use anyhow::{Result, ensure};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::fleet::{
-    BOOTSTRAP_TOKEN, MANAGED_CLUSTERS, NAMESPACE, Program, Registered, SOCKETS, Site, shipped,
+    BOOTSTRAP_TOKEN, MANAGED_CLUSTERS, NAMESPACE, Program, Registered, SOCKETS, Site, cluster_info, shipped,
 };
 use etcd_sync_harness::kube::{collection, objects, path};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::parent::{CREDENTIALS, FAST, Parent, REQUESTS, TUNNEL, text};
+use super::trust::ca_hash;
 
 pub async fn hub_check_reports_each_installation_step(site: Site) -> Result<Parent> {
     let before = site.hub_command(&["check", "-o", "json"]).await?;
@@ -38,7 +39,9 @@ pub async fn hub_check_reports_each_installation_step(site: Site) -> Result<Pare
 
 pub async fn a_bootstrap_token_registers(parent: &Parent) -> Result<(Program, Registered)> {
     let site = &parent.site;
-    install_agent(site, &site.url(), BOOTSTRAP_TOKEN).await?;
+    // The controller manager adds the signature.
+    site.create_missing(&cluster_info(&site.plane, None)?).await?;
+    install_agent(site, &site.url(), BOOTSTRAP_TOKEN, "").await?;
     let frequencies = [FAST, "--cluster-status-collect-frequency=1s", "--cluster-status-update-frequency=2s"];
     let agent = site.start_agent(NAMESPACE, &frequencies).await?;
     let child = site.await_ready(site, &agent).await?;
@@ -70,7 +73,7 @@ pub async fn a_service_account_token_registers(parent: &Parent, edge: &Site) -> 
     let read = format!("kubectl get secret -n {NAMESPACE} -o 'jsonpath={{.items[?({filter})].data.token}}'");
     let token = shell(site, &format!("{read} | base64 -d")).await?;
     shell(edge, "kubectl create ns clusternet-system").await?;
-    install_agent(edge, &site.url(), &token).await?;
+    install_agent(edge, &site.url(), &token, "").await?;
     let args = [
         "--cluster-status-collect-frequency=1s",
         "--cluster-reg-name=edge-1",
@@ -80,6 +83,8 @@ pub async fn a_service_account_token_registers(parent: &Parent, edge: &Site) -> 
         "--cluster-labels=region=eu,tier=1",
     ];
     let agent = edge.start_agent(NAMESPACE, &args).await?;
+    agent.process.wait_line("the registration token is not a bootstrap token", WAIT_TIMEOUT).await?;
+    install_agent(edge, &site.url(), &token, &ca_hash(site).await?).await?;
     let child = site.await_ready(edge, &agent).await?;
     let cluster = parent.api().need(&child.path).await?;
     assert_eq!((child.namespace.as_str(), child.name.as_str()), ("edge", "edge-1"));
@@ -133,8 +138,10 @@ pub async fn the_childs_token_has_only_its_own_rights(
     Ok(())
 }
 
-async fn install_agent(child: &Site, url: &str, token: &str) -> Result<()> {
-    let secret = format!("PARENTURL={url} REGTOKEN={token} envsubst < deploy/templates/clusternet_agent_secret.yaml");
+async fn install_agent(child: &Site, url: &str, token: &str, hash: &str) -> Result<()> {
+    let secret = format!(
+        "PARENTURL={url} REGTOKEN={token} CAHASH={hash} envsubst < deploy/templates/clusternet_agent_secret.yaml"
+    );
     shell(child, &format!("{secret} | kubectl apply -f -; kubectl apply -f deploy/agent")).await.map(drop)
 }
 

@@ -17,7 +17,8 @@ use parent::{FAST, Parent, TUNNEL};
 
 #[tokio::test]
 async fn the_documented_commands_register_a_child_with_each_kind_of_token() -> Result<()> {
-    let controllers = "--controllers=serviceaccount,serviceaccount-token,root-ca-cert-publisher".to_owned();
+    let controllers =
+        "--controllers=serviceaccount,serviceaccount-token,root-ca-cert-publisher,bootstrapsigner".to_owned();
     let site =
         Site::start("parent", PlaneOptions { controller_args: vec![controllers], ..PlaneOptions::default() }).await?;
     let parent = installation::hub_check_reports_each_installation_step(site).await?;
@@ -28,6 +29,7 @@ async fn the_documented_commands_register_a_child_with_each_kind_of_token() -> R
     installation::the_childs_token_has_only_its_own_rights(&parent, &child, &other).await?;
     heartbeats::the_status_follows_the_cluster(&parent, &agent, &child).await?;
     trust::only_pinned_authorities_are_accepted(&parent, &mut agent).await?;
+    trust::a_token_that_has_not_signed_is_not_sent(&parent, &mut agent).await?;
     trust::a_new_url_needs_the_registration_token(&parent, &mut agent).await?;
     agent.stop().await?;
     parent.hub.stop().await
