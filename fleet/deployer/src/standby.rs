@@ -90,8 +90,12 @@ fn plural(kind: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use common_text::UnixMs;
+    use etcd_sync_core::link::gate;
+    use etcd_sync_core::object::encryption::Keyring;
     use etcd_sync_fleet_core::distribution::deploy::standby::has_local_labels;
     use etcd_sync_fleet_core::names::CLUSTER_LOCAL_LABEL;
+    use k8s_openapi::api::core::v1::ConfigMap;
     use serde_json::json;
 
     use super::*;
@@ -100,8 +104,13 @@ mod tests {
         Feed::of(&json!({"apiVersion": api_version, "kind": kind, "metadata": {"namespace": namespace, "name": name}}))
     }
 
-    fn with_rules(rules: &[&str]) -> Result<Standby> {
-        Standby::new(Gate { rules: rules.iter().map(|&rule| rule.to_owned()).collect(), ..Gate::default() })
+    /// Reads the gate that a synchronizer with these settings writes.
+    fn standby_of(rules: &[&str], workload_clusters: bool) -> Standby {
+        let rules = rules.iter().map(|&rule| rule.to_owned()).collect();
+        let scope = Scope::new(&ScopeConfig { rules, workload_clusters, ..ScopeConfig::default() }).unwrap();
+        let stored = gate::Gate { prefix: "/registry/", place: gate::Place::Public };
+        let value = stored.value(&Keyring::none(), None, &scope, UnixMs(1)).unwrap();
+        Standby::new(serde_json::from_slice::<ConfigMap>(&value).unwrap().into()).unwrap()
     }
 
     #[test]
@@ -136,7 +145,7 @@ mod tests {
 
     #[test]
     fn objects_that_a_rule_copies_from_an_excluded_namespace_are_not_managed() {
-        let standby = with_rules(&[
+        let rules = [
             "exclude secrets name=registry-own",
             "include secrets name=registry-*",
             "include services namespace=kube-system name=dns",
@@ -144,8 +153,8 @@ mod tests {
             "include ingresses namespace=cpaas-system",
             "include gateways.gateway.networking.k8s.io",
             "include key=/registry/deployments/cpaas-system/web",
-        ]);
-        let standby = standby.unwrap();
+        ];
+        let standby = standby_of(&rules, false);
         for (id, is_managed) in [
             (id("v1", "Secret", "cpaas-system", "registry-a"), false),
             (id("v1", "Secret", "cpaas-system", "registry-own"), true),
@@ -161,12 +170,12 @@ mod tests {
         ] {
             assert_eq!(standby.manages(&id, false), is_managed, "{id}");
         }
-        assert!(with_rules(&["copy everything"]).is_err());
+        assert!(Standby::new(Gate { rules: vec!["copy everything".into()], ..Gate::default() }).is_err());
     }
 
     #[test]
     fn objects_that_may_belong_to_a_workload_cluster_are_not_managed() {
-        let standby = Standby::new(Gate { workload_clusters: true, ..Gate::default() }).unwrap();
+        let standby = standby_of(&[], true);
         for (id, is_managed) in [
             (id("v1", "Secret", "cpaas-system", "shop-kubeconfig"), false),
             (id("dex.coreos.com/v1", "Connector", "cpaas-system", "ldap"), false),
@@ -182,7 +191,7 @@ mod tests {
     fn a_release_whose_record_is_copied_is_not_managed() {
         let mut release = HelmReleaseSpec { release_name: "web".into(), ..HelmReleaseSpec::default() };
         release.options.target_namespace = "cpaas-system".into();
-        assert!(with_rules(&["include secrets name=registry-*"]).unwrap().manages_release(&release));
-        assert!(!with_rules(&["include * namespace=cpaas-system"]).unwrap().manages_release(&release));
+        assert!(standby_of(&["include secrets name=registry-*"], false).manages_release(&release));
+        assert!(!standby_of(&["include * namespace=cpaas-system"], false).manages_release(&release));
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_fleet_api::apps::{Feed, Raw};
+use etcd_sync_fleet_core::distribution::names::INPUTS_ANNOTATION;
 use etcd_sync_harness::kube::{collection, objects, path};
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, join_all};
@@ -32,6 +33,7 @@ async fn orphan_deletion_feed_moves_and_lost_labels_do_not_uninstall_objects() -
         ("a move", a_feed_moves_to_a_blocked_subscription(f).boxed_local()),
         ("a restored cluster", a_restored_cluster_keeps_its_values_until_labels_are_confirmed(f).boxed_local()),
         ("a login", an_override_cannot_change_the_chart_pull_secret(f).boxed_local()),
+        ("an older chart", an_older_copy_of_a_chart_waits_for_an_edit(f).boxed_local()),
         ("a commit", a_commit_hash_in_helm_values_stays_a_string(f).boxed_local()),
         ("the order", a_custom_resource_does_not_wait_for_the_releases(f).boxed_local()),
         ("the brake", deselect_many_clusters(f).boxed_local()),
@@ -118,6 +120,27 @@ async fn an_override_cannot_change_the_chart_pull_secret(f: &Fixture) -> Result<
     f.await_reason(&subscription, "cannot change chartPullSecret").await?;
     ensure!(f.api().get("/api/v1/namespaces/tenant/secrets/tenant-helm-default-tenant-pull").await?.is_none());
     Ok(())
+}
+
+async fn an_older_copy_of_a_chart_waits_for_an_edit(f: &Fixture) -> Result<()> {
+    add_cluster(f, "copy", "copy").await?;
+    let chart = add_chart(f, "copy").await?;
+    let subscription = path(&f.api().create(&named("copy", &[&chart], "copy")).await?)?;
+    let description = stored("copy", "descriptions", "copy-helm");
+    let found = f.parent.await_object(&description, Value::is_object).await?;
+    // The pair's other cluster has deployed its own chart a second later.
+    let inputs = found["metadata"]["annotations"][INPUTS_ANNOTATION].as_str().context("no inputs")?;
+    let mut inputs: Value = serde_json::from_str(inputs)?;
+    let time = inputs[0]["edit"]["time"].as_i64().context("the chart's edit is not recorded")?;
+    inputs[0]["edit"] = json!({"uid": "other", "spec": "other", "time": time + 1, "confirmed": 0});
+    f.api().patch(&description, &json!({"metadata": {"annotations": {INPUTS_ANNOTATION: inputs.to_string()}}})).await?;
+    f.await_reason(&subscription, "older than the deployed one").await?;
+
+    // The API server records the time of an edit in whole seconds.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    f.api().patch(&path(&chart)?, &json!({"spec": {"version": "1.0.x"}})).await?;
+    let release = stored("copy", "helmreleases", "copy-helm-default-copy");
+    f.parent.await_object(&release, |found| found["spec"]["version"] == "1.0.x").await.map(drop)
 }
 
 async fn a_commit_hash_in_helm_values_stays_a_string(f: &Fixture) -> Result<()> {
