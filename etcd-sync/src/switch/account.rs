@@ -47,6 +47,7 @@ pub async fn link_state(pair: &Pair, link: &str, account: &mut Account) -> LinkS
             sighting: record.current_sighting().and_then(|sighting| sighting.contact()),
             paused_kinds: record.paused_kinds,
             default_objects: record.default_objects,
+            stored_elsewhere: record.stored_elsewhere,
             other_links,
             ledgers,
         };

@@ -36,6 +36,7 @@ mod session;
 pub mod settings;
 mod silence;
 mod stall;
+mod stored_elsewhere;
 mod term;
 mod time;
 mod undo_log;

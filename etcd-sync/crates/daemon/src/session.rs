@@ -39,7 +39,7 @@ use super::probes::treats_kubernetes_as_plain_keys;
 use super::read_back::Reader;
 use super::repair::{InheritedWatch, Repair};
 use super::time::clocks;
-use super::{Daemon, RETRY_FIRST, direction, role, unready_workloads};
+use super::{Daemon, RETRY_FIRST, direction, role, stored_elsewhere, unready_workloads};
 
 impl Daemon {
     /// Runs a session. Returns its outcome and the phase that it reached.
@@ -98,6 +98,7 @@ impl Daemon {
         tasks.spawn(leased_keys.clone().record(self.pair(), fence.clone()));
         tasks.spawn(default_objects.clone().record(self.pair(), self.encryption.clone(), fence.clone()));
         let scope = Arc::clone(&self.scope);
+        tasks.spawn(stored_elsewhere::record(self.pair(), Arc::clone(&scope), self.encryption.clone(), fence.clone()));
         let health = Arc::clone(&self.health);
         tasks.spawn(unready_workloads::record(self.pair(), scope, self.encryption.clone(), fence.clone(), health));
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;

@@ -18,6 +18,7 @@ use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::{Promotion, Role};
 use etcd_sync_core::link::sighting::Sighting;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, Phase, PrimaryContact, STALLED_MS};
+use etcd_sync_core::link::stored_elsewhere::StoredElsewhere;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 
@@ -65,6 +66,7 @@ pub struct ClusterSnapshot {
     pub hold_fault: Fact<HoldFaultRecord>,
     /// The applications in the primary's namespace `default` that are not copied.
     pub default_objects: Fact<DefaultObjects>,
+    pub stored_elsewhere: Fact<StoredElsewhere>,
     /// The standby's revision up to which it was repaired while no session ran.
     pub repaired_revision: Option<StandbyRevision>,
     /// Whether the standby's API server can read what was copied; `None`: not known yet.

@@ -59,8 +59,17 @@ pub async fn read(
 }
 
 pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
-    // The standby's record names the applications in `default`, also if the primary is down.
-    let record = &report.require(&seen.standby)?.record.default_objects;
+    // The standby's record names these losses, also if the primary is down.
+    let record = &report.require(&seen.standby)?.record;
+    if record.stored_elsewhere.exists() {
+        let names = record.stored_elsewhere.known().map(|found| format!(": {}", found.resources.join(", ")));
+        report.warn(
+            WarningId::StoredElsewhere.about(&[]),
+            format!("--etcd-servers-overrides keeps resources out of the pair's etcd{}", names.unwrap_or_default()),
+            "move them to the main etcd, or give the synchronizer the rule `exclude RESOURCE` for each",
+        );
+    }
+    let record = &record.default_objects;
     if record.exists() {
         let names = record.known().map(|objects| format!(": {}", first(&objects.first, objects.count, NAMED_MAX)));
         report.warn(

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::holds::HOLDS_MAX;
+use etcd_sync_core::link::stored_elsewhere::{MAIN_ETCD_MARK, NEVER_EMPTY};
 use etcd_sync_core::object::lease::Lease;
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::{Daemon, Output};
@@ -274,6 +275,47 @@ async fn applications_in_default_need_a_decision_and_a_failover_names_them() -> 
     let entry = &document["account"]["entries"][0];
     ensure!(document["run"]["state"] == "completed" && entry["effect"] == "loss", "{output:?}");
     ensure!(entry["cause"] == "default-objects" && entry["names"] == json!([DATABASE, CLAIM]), "{output:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn resources_in_another_etcd_need_a_rule_and_a_failover_names_them() -> Result<()> {
+    let mut pair = Pair::start().await?;
+    let Link { primary, standby, .. } = &pair.link;
+    // The primary's pod shows the flag. The standby has no pod, but lacks the Services that its API server creates.
+    let flag = "--etcd-servers-overrides=/events#https://192.0.2.2:2379,/secrets#https://192.0.2.3:2379";
+    let pod = json!({"kind": "Pod", "spec": {"containers": [{"command": ["kube-apiserver", flag]}]}});
+    primary.put("/registry/pods/kube-system/kube-apiserver-one", pod.to_string()).await?;
+    let metadata = json!({"labels": {"kube-aggregator.kubernetes.io/automanaged": "onstart"}});
+    let mark = json!({"apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService", "metadata": metadata});
+    for cluster in [standby, primary] {
+        cluster.put(&format!("/registry/{MAIN_ETCD_MARK}"), mark.to_string()).await?;
+        for (_, directory) in NEVER_EMPTY {
+            cluster.put(&format!("/registry/{directory}own"), json!({"metadata": {}}).to_string()).await?;
+        }
+    }
+    standby.delete("/registry/services/specs/default/own").await?;
+
+    let rules = ["--rule=exclude secrets", "--rule=exclude services"];
+    for (flags, is_lost) in [(&[][..], true), (&rules, false), (&[], true)] {
+        pair.synchronizer.terminate(WAIT_TIMEOUT).await?;
+        pair.synchronizer = stream(&pair.link, flags).await?;
+        await_until("the status is as expected", WAIT_TIMEOUT, || async {
+            let status = pair.link.run("status", FAIL).await?;
+            let record = pair.link.standby.get(&pair.link.keys.stored_elsewhere).await?;
+            // The monitor has other rules than the synchronizer, so only the record shows their effect.
+            let has_reason = status.contains_text("NOT PROTECTED: a resource is stored in another etcd");
+            Ok((record.is_some() != is_lost || has_reason != is_lost).then_some(status.stdout))
+        })
+        .await?;
+        let preflight = pair.link.run("preflight", flags).await?;
+        ensure!(preflight.contains_text("out of the pair's etcd: secrets, services") == is_lost, "{preflight:?}");
+        ensure!(!preflight.contains_text("matches nothing on the primary: exclude secrets"), "{preflight:?}");
+    }
+
+    pair.link.primary.kill_all()?;
+    let plan = pair.link.run("failover", &["--dry-run"]).await?;
+    ensure!(plan.contains_text("2 resources in another etcd, which is not copied secrets services"), "{plan:?}");
     Ok(())
 }
 

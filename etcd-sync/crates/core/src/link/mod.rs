@@ -39,6 +39,7 @@ pub mod sighting;
 pub mod silence;
 pub mod site_names;
 pub mod state;
+pub mod stored_elsewhere;
 pub mod tally;
 pub mod too_large;
 pub mod trial_pods;

@@ -64,6 +64,8 @@ pub struct StateKeys {
     pub unready_workloads: Bytes,
     /// The [`super::default_namespace::DefaultObjects`].
     pub default_objects: Bytes,
+    /// The [`super::stored_elsewhere::StoredElsewhere`].
+    pub stored_elsewhere: Bytes,
     /// Marks a promotion that starts the backends of webhooks first, until it has checked the pods that ran before them.
     pub staged_start: Bytes,
     /// Marks a promotion whose workloads have not all been ready yet.
@@ -140,6 +142,7 @@ impl StateKeys {
             leased_keys: name("leased-keys"),
             unready_workloads: name("unready-workloads"),
             default_objects: name("default-objects"),
+            stored_elsewhere: name("stored-elsewhere"),
             staged_start: name("staged-start"),
             starting: name("starting"),
             uninstall_hook: name("uninstall-hook"),

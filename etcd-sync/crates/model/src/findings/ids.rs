@@ -149,6 +149,7 @@ named_enum! {
         V2KeysUnknown = "v2-keys-unknown",
         DefaultNamespace = "default-namespace",
         DefaultObjects = "default-objects",
+        StoredElsewhere = "stored-elsewhere",
         OutsidePrefixes = "outside-prefixes",
         ContentRule = "content-rule",
         LeftBehind = "left-behind",

@@ -130,6 +130,7 @@ pub fn summary(entry: &Entry) -> String {
         Cause::DefaultObjects => {
             format!("{} of applications in the namespace default, which is not copied", count(entry.count, "object"))
         }
+        Cause::StoredElsewhere => format!("{} in another etcd, which is not copied", count(entry.count, "resource")),
         Cause::Unapproved => {
             format!("the primary's deletion or rollback of {keys}, which was not approved and is not applied")
         }
@@ -186,7 +187,7 @@ fn label(cause: &Cause) -> &'static str {
         Cause::DeletedByOthers => "Deleted",
         Cause::EditedByOthers => "Edited",
         Cause::PausedKinds => "Paused",
-        Cause::DefaultObjects => "Not copied",
+        Cause::DefaultObjects | Cause::StoredElsewhere => "Not copied",
         Cause::Unapproved => "Unapproved",
         Cause::Reverted => "Reverted",
         Cause::Saved => "Saved",

@@ -152,6 +152,7 @@ fn defect(record: &ClusterSnapshot) -> Option<Defect> {
         is_unreadable.then_some(Defect::Unreadable),
         record.paused_kinds.lacks_objects().then_some(Defect::SkippedKinds),
         record.current_hold_fault().map(Defect::from),
+        record.stored_elsewhere.exists().then_some(Defect::StoredElsewhere),
         record.default_objects.exists().then_some(Defect::DefaultNamespace),
     ];
     found.into_iter().flatten().min()

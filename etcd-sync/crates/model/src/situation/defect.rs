@@ -19,6 +19,8 @@ pub enum Defect {
     BlockedPods,
     HoldsFailing,
     TooManyHolds,
+    /// An API server stores a resource in another etcd, and the operator has not excluded it.
+    StoredElsewhere,
     /// The primary has applications in the namespace `default`, which the operator has neither included nor excluded.
     DefaultNamespace,
     /// The standby has compacted history that no synchronizer has checked for deletions by other clients.
@@ -37,6 +39,7 @@ impl Defect {
             Defect::BlockedPods => "a copied program runs on the standby",
             Defect::HoldsFailing => "the standby's controllers cannot be held",
             Defect::TooManyHolds => "some of the standby's controllers are not held",
+            Defect::StoredElsewhere => "a resource is stored in another etcd",
             Defect::DefaultNamespace => "applications in the namespace default are not copied",
             Defect::HistoryGap => "a failover would need --accept-unchecked",
         }
@@ -63,6 +66,7 @@ impl Defect {
             Defect::TooManyHolds => {
                 format!("{standby} can hold only {HOLDS_MAX} Leases, so its other controllers can act on production")
             }
+            Defect::StoredElsewhere => format!("{standby} gets no objects of a resource in --etcd-servers-overrides"),
             Defect::DefaultNamespace => {
                 format!("{standby} gets no workloads, claims or custom resources of the namespace default")
             }
@@ -89,6 +93,10 @@ impl Defect {
             Defect::TooManyHolds => {
                 format!("Delete unused Leases on {primary}, or name those that are no elections with --run-controller")
             }
+            Defect::StoredElsewhere => format!(
+                "Move the resource to the main etcd, or give the synchronizer that writes to {standby} the rule \
+                 `exclude RESOURCE`. `etcd-sync preflight` names it"
+            ),
             Defect::DefaultNamespace => format!(
                 "Give the synchronizer that writes to {standby} --include-namespace default, or accept the loss with \
                  --exclude-namespace default. `etcd-sync preflight` names the objects"

@@ -16,4 +16,5 @@ pub mod read;
 pub mod reconnect;
 pub mod sample;
 pub mod space;
+pub mod stored_elsewhere;
 pub mod workload_clusters;

@@ -23,6 +23,7 @@ use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::link::sighting::Sighting;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint, Condition, StateKeys};
+use etcd_sync_core::link::stored_elsewhere::StoredElsewhere;
 use etcd_sync_core::migrate::roles::{StoredRoles, is_unmigrated, link_role_key};
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
@@ -99,6 +100,7 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         &keys.primary_addresses,
         &keys.hold_fault,
         &keys.default_objects,
+        &keys.stored_elsewhere,
         &reclaim_key,
         &link_role_key,
     ];
@@ -140,6 +142,7 @@ async fn read_once(etcd: &Etcd, keys: &StateKeys) -> Result<ClusterSnapshot, Err
         primary_addresses: Fact::decode(take(&keys.primary_addresses), PrimaryAddresses::decode),
         hold_fault: Fact::decode(take(&keys.hold_fault), HoldFaultRecord::decode),
         default_objects: Fact::decode(take(&keys.default_objects), DefaultObjects::decode),
+        stored_elsewhere: Fact::decode(take(&keys.stored_elsewhere), StoredElsewhere::decode),
         copied: take(&keys.copied),
         condition: conflict.or_else(|| condition.as_ref().map(decode_condition)),
         condition_revision: condition.map_or(StandbyRevision::ZERO, |kv| StandbyRevision(kv.mod_revision)),

@@ -100,6 +100,16 @@ impl Rule {
         matches!(&self.subject, Subject::Objects { content, .. } if *content != Content::default())
     }
 
+    /// Whether the rule names this resource, and excludes all of its objects.
+    pub fn excludes_resource(&self, name: &str) -> bool {
+        let Subject::Objects { resource: Resource::One(directory), namespace, name: pattern, .. } = &self.subject
+        else {
+            return false;
+        };
+        let has_all = is_any(namespace) && is_any(pattern) && !self.needs_content();
+        !self.includes && has_all && directory_of(name).as_ref() == Some(directory)
+    }
+
     /// The common prefix of all keys that the rule can match, relative to a Kubernetes prefix.
     pub(super) fn key_prefix(&self) -> String {
         let Subject::Objects { resource: Resource::One(directory), namespace, name, .. } = &self.subject else {

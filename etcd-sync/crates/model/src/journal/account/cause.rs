@@ -28,6 +28,8 @@ pub enum Cause {
     PausedKinds,
     /// Applications in the namespace `default` are not copied, and the operator has not decided that.
     DefaultObjects,
+    /// API servers store these resources in another etcd, and the operator has not excluded them.
+    StoredElsewhere,
     /// The primary deleted or rolled back keys, and the change waits for an approval.
     Unapproved,
     /// Other clients' edits on the standby were reverted while the primary was silent. Their values are saved.
@@ -111,6 +113,7 @@ impl Cause {
             | Cause::EditedByOthers
             | Cause::PausedKinds
             | Cause::DefaultObjects
+            | Cause::StoredElsewhere
             | Cause::Unapproved
             | Cause::Reverted
             | Cause::UnknownOrigin

@@ -37,6 +37,10 @@ impl Account {
             Ok(None) => {}
             Err(_) => self.add(Cause::FilteredNotCounted),
         }
+        match state.stored_elsewhere.get() {
+            Ok(found) => self.add_named(Cause::StoredElsewhere, found.into_iter().flat_map(|found| found.resources)),
+            Err(_) => self.add(Cause::FilteredNotCounted),
+        }
         let is_sibling = |name: &String| {
             self.entries.iter().any(|entry| matches!(&entry.cause, Cause::SiblingLink { link, .. } if link == name))
         };

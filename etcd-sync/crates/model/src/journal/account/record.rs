@@ -11,6 +11,7 @@ use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{Checkpoint, Phase, PrimaryContact, StateKeys};
+use etcd_sync_core::link::stored_elsewhere::StoredElsewhere;
 use etcd_sync_core::link::too_large::TooLarge;
 use etcd_sync_core::revision::StandbyRevision;
 
@@ -25,6 +26,7 @@ pub struct LinkState {
     /// The kinds whose changes are skipped.
     pub paused_kinds: Paused,
     pub default_objects: Fact<DefaultObjects>,
+    pub stored_elsewhere: Fact<StoredElsewhere>,
     /// The monitor's last result, if it is still valid.
     pub last_check: Option<CheckRecord>,
     /// The number of differences in that result that have no name, and that replication has probably resolved since.

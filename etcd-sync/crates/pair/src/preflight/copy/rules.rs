@@ -9,6 +9,7 @@ use futures_util::future::try_join_all;
 
 use super::CopyObservation;
 use crate::cluster::read::has_any;
+use crate::cluster::stored_elsewhere;
 use crate::copy::rules::unmatched_rules;
 use crate::preflight::options::Clients;
 
@@ -28,9 +29,9 @@ pub enum Setting {
     Defer,
 }
 
-pub async fn read(Clients { primary, scope, .. }: Clients<'_>) -> Result<Input, Error> {
+pub async fn read(clients @ Clients { primary, scope, .. }: Clients<'_>) -> Result<Input, Error> {
     let rules =
-        async { if scope.rules().is_empty() { Ok(None) } else { unmatched_rules(primary, scope).await.map(Some) } };
+        async { if scope.rules().is_empty() { Ok(None) } else { find_ineffective_rules(clients).await.map(Some) } };
     let (ineffective_rules, ineffective_settings) = tokio::try_join!(rules, find_ineffective_settings(primary, scope))?;
     Ok(Input { ineffective_rules, ineffective_settings })
 }
@@ -62,6 +63,18 @@ fn setting_warning((setting, value): &(Setting, String)) -> Finding {
     };
     let evidence = format!("{flag} {value} has no effect: {reason}");
     Finding::warn(Check::Rules, id.about(&[value]), evidence, "correct the setting, or remove it")
+}
+
+/// A rule that excludes a resource in another etcd matches no key, but it accepts that loss.
+async fn find_ineffective_rules(Clients { primary, scope, encryption, .. }: Clients<'_>) -> Result<Vec<String>, Error> {
+    let mut unmatched = unmatched_rules(primary, scope).await?;
+    if !unmatched.is_empty() {
+        let elsewhere = Box::pin(stored_elsewhere::resources(primary, scope, encryption)).await?;
+        for rule in scope.rules().iter().filter(|rule| elsewhere.iter().any(|name| rule.excludes_resource(name))) {
+            unmatched.retain(|text| text != rule.text());
+        }
+    }
+    Ok(unmatched)
 }
 
 async fn find_ineffective_settings(primary: &Etcd, scope: &Scope) -> Result<Vec<(Setting, String)>, Error> {
