@@ -15,7 +15,6 @@ use etcd_sync_model::saved::{FORMAT, FileHeader, Location, SavedBy, file_name, r
 use etcd_sync_pair::cluster::space::{NEGLIGIBLE_GROWTH_BYTES, SpaceEstimate, growth_by};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::saved::write::{SaveError, exceeds_limits, save_for_run, space_for_saving};
-use etcd_sync_session::{SAVED_BYTES_MAX, SAVED_KEYS_MAX};
 
 use super::file::{SavedFileWriter, read_saved_file};
 use crate::flags::output::FileOrStdout;
@@ -24,6 +23,9 @@ use crate::output::{announce_values_on_stdout, refuse};
 
 /// The maximum number of files from interrupted attempts.
 const FILES_MAX: u32 = 99;
+
+/// The most keys and values that move from a file into etcd, because they pass through memory.
+const MOVED_BYTES_MAX: usize = 64 << 20;
 
 /// The reason why values cannot be saved. The text is the flag that chooses their file.
 #[derive(Debug, thiserror::Error)]
@@ -242,13 +244,11 @@ impl Backup {
     async fn move_into_etcd(&self, pair: &Pair, role: &Compare) -> Result<()> {
         let mut values = Vec::new();
         let mut bytes = 0;
-        let mut fits = true;
         read_saved_file(&self.path, |kv, reason, _| {
-            bytes += kv.value.len() as u64;
-            fits &= (values.len() as u64) < SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX;
-            values.extend(fits.then(|| (kv, reason.unwrap_or(Reason::Unknown))));
+            bytes += kv.key.len() + kv.value.len();
+            values.extend((bytes <= MOVED_BYTES_MAX).then(|| (kv, reason.unwrap_or(Reason::Unknown))));
         })?;
-        if !fits {
+        if bytes > MOVED_BYTES_MAX {
             return refuse(BackupRefusal::TooMany(self.flag()));
         }
         self.save_in_etcd(pair, role, &Vec::from_iter(values.iter().map(|(kv, reason)| (kv, *reason)))).await?;

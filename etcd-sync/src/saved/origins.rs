@@ -33,6 +33,7 @@ fn reason_text(reason: Reason) -> &'static str {
     match reason {
         Reason::NotReplicated => "never replicated",
         Reason::Unproved => "perhaps replicated, and then changed or deleted on purpose",
+        Reason::Older => "from before the switch, and changed or deleted since",
         Reason::NeverActivated => "never activated",
         Reason::WrittenMeanwhile => "written while the command ran",
         Reason::Pruned => "pruned as surplus",

@@ -18,6 +18,13 @@ use crate::saved::entries::{Store, precedence};
 use crate::saved::file::read_saved_file;
 use crate::saved::precedence::{Choice, Precedence};
 
+/// The treatment of the saved values that are [older](etcd_sync_pair::saved::SavedValue::is_older) than a switch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OlderValues {
+    Offered,
+    Omitted,
+}
+
 impl Offer {
     /// The values stay in the file.
     pub fn from_file(path: &Path) -> Result<Offer> {
@@ -45,12 +52,12 @@ impl Offer {
     }
 
     /// Offers the values in both clusters to the primary.
-    pub async fn from_etcd(target: &Target) -> Result<Offer> {
+    pub async fn from_etcd(target: &Target, older: OlderValues) -> Result<Offer> {
         let mut stores = Vec::new();
         for etcd in target.readable_clusters() {
             stores.push(Store::read(etcd, &target.pair.keys).await?);
         }
-        let mut offer = Offer::from_stores(stores);
+        let mut offer = Offer::from_stores(stores, older);
         if !matches!(target.other, Peer::Read(_)) {
             offer.notes.push("Values that are saved in the other cluster are not included.".to_owned());
         }
@@ -58,14 +65,26 @@ impl Offer {
     }
 
     /// The first store must be that of the cluster that is written to.
-    pub fn from_stores(stores: Vec<Store>) -> Offer {
+    pub fn from_stores(stores: Vec<Store>, older: OlderValues) -> Offer {
+        let mut omitted = 0;
         let mut choice = SavedChoice::default();
         for (number, store) in stores.iter().enumerate() {
             for saved in &store.values {
+                if saved.is_older() && older == OlderValues::Omitted {
+                    omitted += 1;
+                    continue;
+                }
                 // An edit can be applied again only where it was made.
                 let marker = saved.marker.clone().filter(|_| number == 0);
                 choice.add(saved.kv.key.clone(), saved.kv.value.clone().into(), precedence(number, saved), marker);
             }
+        }
+        if omitted > 0 {
+            choice.notes.push(format!(
+                "The plan omits {} from before a switch. Select them with `etcd-sync rewind restore --from saved`, or \
+                 delete all saved values with --discard.",
+                count(omitted, "value")
+            ));
         }
         Offer { stores, ..choice.finish("in etcd") }
     }
@@ -76,6 +95,7 @@ impl Offer {
 struct SavedChoice {
     candidates: BTreeMap<Bytes, Choice<Candidate>>,
     values: usize,
+    notes: Vec<String>,
 }
 
 impl SavedChoice {
@@ -86,13 +106,14 @@ impl SavedChoice {
         self.candidates.entry(key).or_default().offer(candidate, precedence);
     }
 
-    fn finish(self, place: &str) -> Offer {
+    fn finish(mut self, place: &str) -> Offer {
         let older = (self.values - self.candidates.len()) as u64;
         let note = format!("Some keys were saved more than once. The plan omits {}.", count(older, "older value"));
+        self.notes.extend((older > 0).then_some(note));
         Offer {
             description: format!("of {}, saved {place}", count(self.values as u64, "value")),
             candidates: self.candidates.into_values().filter_map(Choice::into_chosen).collect(),
-            notes: Vec::from_iter((older > 0).then_some(note)),
+            notes: self.notes,
             ..Offer::default()
         }
     }

@@ -112,7 +112,7 @@ struct PendingRequest<'a> {
     primary: ClusterId,
     /// The primary's Raft position before the comparison.
     mark: Option<RaftMark>,
-    /// `None` if the approval cannot remove anything, or is for another primary.
+    /// `None` if the request is for another primary.
     scan: Option<LossScan<'a>>,
     /// The objects without a copy that the garbage collector would delete.
     dependents: Vec<KeyValue>,
@@ -186,12 +186,11 @@ impl<'a> Accept<'a> {
         plan.is_first_sync = checkpoint.as_ref().is_none_or(|checkpoint| checkpoint.phase == Phase::FirstSync);
         let valid = record.approval.known().filter(|approval| approval.approves(&request, plan.now_ms));
         plan.approved = valid.map(|approval| (approval.given_ms, approval.by));
-        if request.topic == Topic::StandbyRestored || primary != request.primary {
+        if primary != request.primary {
             return Ok(Some(PendingRequest { plan, primary, mark, scan: None, dependents: Vec::new(), space: None }));
         }
         let encryption = self.encryption.get_or_try_init(async || self.config.encryption()).await?;
         let mut scan = LossScan::begin(self.pair, scope, encryption, record, checkpoint.as_ref(), &request).await?;
-        plan.compared = true;
         let mut saved_growth = 0;
         let mut removal = Removal::default();
         let count = |standby: &KeyValue, loss: Loss| {

@@ -19,6 +19,7 @@ use super::operation::Source;
 use crate::saved::entries::Store;
 use crate::write_back::Selection;
 use crate::write_back::destination::{Destination, Target};
+use crate::write_back::from_saved::OlderValues;
 use crate::write_back::plan::Origin;
 use crate::write_back::primary::TIMEOUT;
 use crate::write_back::source::Offer;
@@ -88,15 +89,16 @@ async fn open_etcd(config: &Config, pair: Box<Pair>, selection: &Selection) -> R
         }
     }
     let target = Box::new(Target::find(config).await?);
-    let offer = Offer::from_etcd(&target).await?;
+    let offer = Offer::from_etcd(&target, OlderValues::Omitted).await?;
     ensure!(!offer.candidates.is_empty() || !target.is_unchecked(), NONE_HERE);
     Ok((Destination::Primary(target), offer))
 }
 
 /// Whether values that the primary saved before its promotion come first. If it cannot be read, so says the standby's plan.
 async fn primary_has_values(pair: &Pair, of_standby: &Store) -> bool {
+    let is_alone = of_standby.values.iter().all(SavedValue::is_older);
     let comes_first =
-        |saved: &SavedValue| of_standby.values.is_empty() || saved.marker.is_some() || is_lost_write(saved);
+        |saved: &SavedValue| (is_alone && !saved.is_older()) || saved.marker.is_some() || is_lost_write(saved);
     let store = read_within(TIMEOUT, Store::read(&pair.primary, &pair.keys)).await;
     store.is_ok_and(|store| store.values.iter().any(comes_first))
 }
@@ -104,7 +106,7 @@ async fn primary_has_values(pair: &Pair, of_standby: &Store) -> bool {
 fn offer_to_standby(mut store: Store) -> Offer {
     let has_lost_writes = store.values.iter().any(is_lost_write);
     store.values.retain(|saved| !is_lost_write(saved));
-    let mut offer = Offer::from_stores(vec![store]);
+    let mut offer = Offer::from_stores(vec![store], OlderValues::Omitted);
     offer.notes.extend(has_lost_writes.then(|| OMITS_LOST_WRITES.to_owned()));
     offer
 }

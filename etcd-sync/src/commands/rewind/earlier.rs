@@ -21,6 +21,7 @@ use crate::output::text::labelled;
 use crate::output::{refuse, remark};
 use crate::write_back::Selection;
 use crate::write_back::destination::Target;
+use crate::write_back::from_saved::OlderValues;
 use crate::write_back::read::{ObjectReader, load_object};
 use crate::write_back::source::{Offer, SnapshotFacts};
 
@@ -155,7 +156,7 @@ pub(super) async fn read_offer(
         (Some(path), _) => {
             Offer::from_file(path).context("--from needs saved values, or a regular file with an etcd snapshot")?
         }
-        (None, Some(_)) => Offer::from_etcd(live()?).await?,
+        (None, Some(_)) => Offer::from_etcd(live()?, OlderValues::Offered).await?,
         (None, None) => from_log::read(config, live()?, source, needs).await?,
     };
     // Without the clusters, the flags need not describe the link.

@@ -10,7 +10,6 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_model::saved::Location;
 use etcd_sync_pair::cluster::space::growth_by;
 use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::pair::Pair;
@@ -18,9 +17,7 @@ use etcd_sync_pair::record::ledgers::{filtered_owners, local_keys};
 use etcd_sync_pair::record::waiting::waiting;
 
 use super::Rejoin;
-use super::plan::{
-    Baseline, ClassifiedKey, Clusters, Divergence, KeyPair, LocalKeys, Origin, classify_key, may_be_superseded,
-};
+use super::plan::{Baseline, ClassifiedKey, Clusters, Divergence, KeyPair, LocalKeys, Origin, classify_key};
 
 /// The input for classifying keys.
 pub struct Classifier<'a> {
@@ -33,8 +30,6 @@ pub struct Classifier<'a> {
     /// Each cluster's own keys from the time it was the standby. The old cluster keeps them only in a discard.
     old_local: LocalKeys,
     new_local: LocalKeys,
-    /// Superseded values are dropped, because etcd would keep offering them. A file gets every value.
-    pub drops_superseded: bool,
 }
 
 impl Rejoin<'_> {
@@ -77,7 +72,6 @@ impl Rejoin<'_> {
             baseline,
             old_local,
             new_local,
-            drops_superseded: divergence.is_known() && self.backup().location() == Location::Etcd,
         })
     }
 }
@@ -125,9 +119,6 @@ impl Classifier<'_> {
             revision,
             new_revision,
             origin: Origin::Unknown,
-            is_superseded: self.drops_superseded
-                && !is_local
-                && may_be_superseded(class, new_revision, &self.divergence),
             copy_growth: growth_by(new.as_ref().filter(|_| class.is_copied())),
             is_hidden: waits && old.is_some() && !is_local,
             old,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use common_etcd::Error;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::ReadRange;
-use etcd_sync_core::link::role::{Promotion, Role};
+use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::scope::Decision;
 use etcd_sync_core::scope::content::{self, CRDS};
@@ -23,8 +23,7 @@ use futures_util::{StreamExt, TryStreamExt};
 
 use super::Rejoin;
 use super::classifier::Classifier;
-use super::plan::{ClassifiedKey, Clusters, Differences, Divergence, KeyClass, Origin, ReplicatedKeys};
-use crate::switch::journal::Journal;
+use super::plan::{ClassifiedKey, Clusters, Differences, Divergence, KeyClass, Origin};
 
 /// Waiting values read at once.
 const VALUES_PAGE: i64 = 100;
@@ -39,7 +38,6 @@ type Versions = (Option<KeyValue>, Option<KeyValue>);
 struct Comparison<'a> {
     rejoin: &'a Rejoin<'a>,
     classifier: Classifier<'a>,
-    replicated: Option<ReplicatedKeys>,
     /// The keys that are read at the end: CRDs whose owners' kinds are not known yet, and objects that will be activated.
     postponed: BTreeSet<Bytes>,
     has_all_kinds: bool,
@@ -69,7 +67,6 @@ impl Rejoin<'_> {
         classifier.baseline.unknown = 0;
         let mut comparison = Comparison {
             rejoin: self,
-            replicated: if classifier.drops_superseded { self.replicated_keys(&promotion).await? } else { None },
             classifier,
             postponed: BTreeSet::new(),
             has_all_kinds: false,
@@ -96,18 +93,6 @@ impl Rejoin<'_> {
         }
         self.baseline.set(Some(comparison.classifier.baseline));
         Ok(comparison.differences)
-    }
-
-    /// The keys that the promoting run proved replicated. `None` if it proved nothing, or its journal entry is gone.
-    async fn replicated_keys(&self, promotion: &Promotion) -> Result<Option<ReplicatedKeys>> {
-        // A restored cluster may lack values that it had at the promotion.
-        if self.options.accept_other_history {
-            return Ok(None);
-        }
-        let promoted = self.pair.etcd(self.terms.original_primary.other());
-        let runs = Journal::all(promoted, &self.pair.keys).await?;
-        let run = runs.iter().find(|run| run.id == promotion.run);
-        Ok(run.filter(|run| run.account.is_some()).and_then(|run| ReplicatedKeys::of(&run.account())))
     }
 }
 
@@ -186,7 +171,7 @@ impl Comparison<'_> {
                 page.push(one);
             }
         }
-        self.read_past(&mut page).await?;
+        self.read_origins(&mut page).await?;
         page.iter().try_for_each(|one| self.count(one))
     }
 
@@ -207,37 +192,20 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Reads the new primary at the point of divergence. That shows why only the old primary has a key, and leaves
-    /// `is_superseded` set only for the values that the new one had. After a compaction, `replicated` is the proof.
-    async fn read_past(&self, page: &mut [ClassifiedKey]) -> Result<()> {
+    /// Reads the new primary at the point of divergence, which shows why only the old primary has a key.
+    async fn read_origins(&self, page: &mut [ClassifiedKey]) -> Result<()> {
         let Classifier { divergence, baseline, .. } = &self.classifier;
-        let needs_origin = |one: &ClassifiedKey| one.class == KeyClass::OnlyOld && !self.rejoin.terms.is_discard();
-        let wanted = Vec::from_iter(page.iter_mut().filter(|one| one.is_superseded || needs_origin(one)));
-        let revision = divergence.promoted.get();
-        let reads = wanted.iter().map(|one| ReadRange::single(one.key.clone(), !one.is_superseded, revision));
+        let is_discard = self.rejoin.terms.is_discard();
+        let wanted = Vec::from_iter(page.iter_mut().filter(|one| one.class == KeyClass::OnlyOld && !is_discard));
+        let reads = wanted.iter().map(|one| ReadRange::single(one.key.clone(), true, divergence.promoted.get()));
         let mut found = self.rejoin.pair.primary.read_many(reads.collect());
-        let mut failure = None;
         for one in wanted {
-            let past = if let Some(error) = failure.take() { Err(error) } else { found.try_next().await };
-            match past.map(|page| page.and_then(|mut page| page.kvs.pop())) {
-                Ok(live) => {
-                    let waited = baseline.waited.get(&one.key);
-                    one.is_superseded &= one.old.as_ref().is_some_and(|KeyValue { value, .. }| {
-                        live.as_ref().is_some_and(|kv| kv.value == *value)
-                            || waited.is_some_and(|it| it.has_value(value))
-                    });
-                    if needs_origin(one) {
-                        one.origin =
-                            if live.is_some() || waited.is_some() { Origin::DeletedThere } else { Origin::Missed };
-                    }
-                }
-                Err(error @ (Error::Compacted { .. } | Error::FutureRevision { .. })) => {
-                    let replicated = self.replicated.as_ref().filter(|_| matches!(error, Error::Compacted { .. }));
-                    one.is_superseded &= replicated.is_some_and(|replicated| replicated.contains(&one.key));
-                    failure = Some(error);
-                }
-                Err(error) => return Err(error.into()),
-            }
+            let was_live = match found.try_next().await {
+                Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => break,
+                past => past?.is_some_and(|page| !page.kvs.is_empty()),
+            };
+            let has_waited = baseline.waited.get(&one.key).is_some();
+            one.origin = if was_live || has_waited { Origin::DeletedThere } else { Origin::Missed };
         }
         Ok(())
     }

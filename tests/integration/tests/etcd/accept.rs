@@ -400,7 +400,10 @@ async fn restored_standby_resumes_after_approval() -> Result<()> {
     link.await_equal(WAIT_TIMEOUT).await?;
     let snapshot = folder.path().join("snapshot.db");
     link.standby.snapshot_save(&snapshot).await?;
-    fill(&link.primary, &config_keys(30)[20..]).await?;
+    let keys = config_keys(30);
+    fill(&link.primary, &keys[20..]).await?;
+    link.primary.put(&keys[0], "mistake").await?;
+    link.primary.delete(&keys[1]).await?;
     link.await_equal(WAIT_TIMEOUT).await?;
     ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success());
     link.standby.restore_in_place(&snapshot).await?;
@@ -410,8 +413,12 @@ async fn restored_standby_resumes_after_approval() -> Result<()> {
         request.losses.is_none() && request.evidence.to_string().contains("the restored checkpoint is from"),
         "{request:?}"
     );
-    let output = accept(&link, &["--yes"]).await?;
+    let file = folder.path().join("saved.jsonl");
+    let output = accept(&link, &["--yes", &format!("--backup={}", file.display())]).await?;
     ensure!(output.code == Some(0), "{output:?}");
+    let saved = saved_keys::read_saved_entries(&file);
+    ensure!(saved.iter().map(|(key, _)| key).eq(&keys[..2]), "{output:?}");
+    ensure!(saved[0].1 != "mistake");
     let words = output.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(words.contains("promoted after the backup was taken, do not approve"), "{words}");
     link.await_equal(WAIT_TIMEOUT).await.with_context(|| daemon.tail())?;

@@ -16,8 +16,10 @@ named_enum! {
     Reason::name {
         /// The value was written after the point of divergence.
         NotReplicated = "not-replicated",
-        /// The value is older than the point of divergence, but it is not proved that the other cluster had it.
+        /// It is not known whether the other cluster had the value.
         Unproved = "unproved",
+        /// The value is older than the point of divergence, and the other cluster has another one or none.
+        Older = "older",
         /// The object was waiting for a promotion, and the other cluster lacks it.
         NeverActivated = "never-activated",
         /// A client wrote the value while the command ran.
@@ -44,25 +46,9 @@ named_enum! {
 }
 
 impl Reason {
-    const KNOWN: [Reason; 13] = [
-        Reason::NotReplicated,
-        Reason::Unproved,
-        Reason::NeverActivated,
-        Reason::WrittenMeanwhile,
-        Reason::Pruned,
-        Reason::Approved,
-        Reason::Rewound,
-        Reason::DeletedSince,
-        Reason::Discarded,
-        Reason::Replaced,
-        Reason::Dependent,
-        Reason::Own,
-        Reason::Omitted,
-    ];
-
     /// The inverse of [`Reason::name`].
     pub fn from_name(name: &[u8]) -> Reason {
-        Reason::KNOWN.into_iter().find(|known| known.name().as_bytes() == name).unwrap_or(Reason::Unknown)
+        Reason::ALL.into_iter().find(|known| known.name().as_bytes() == name).unwrap_or(Reason::Unknown)
     }
 
     /// Whether users wrote the value, and lost it in a failover or a rewind.
@@ -106,7 +92,7 @@ mod tests {
     #[test]
     fn entry_keeps_any_key_apart_from_the_values_of_the_synchronizer() {
         let keys = StateKeys::new("default");
-        for reason in Reason::KNOWN {
+        for reason in Reason::ALL {
             for key in [&b"/registry/secrets/a/b"[..], b"plain", b"//\xff"] {
                 let origin = Origin { run: "rejoin-default-20260102T030405.678Z".into(), reason };
                 let entry = keys.saved_run_entry(&origin, key);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::reverted::Marker;
-use etcd_sync_core::link::saved::Origin;
+use etcd_sync_core::link::saved::{Origin, Reason};
 use etcd_sync_core::link::state::StateKeys;
 
 use self::reverted::saved_entries;
@@ -24,6 +24,13 @@ pub struct SavedValue {
     pub origin: Option<Origin>,
     /// Set if the value is an edit on the standby that the synchronizer has reverted.
     pub marker: Option<Marker>,
+}
+
+impl SavedValue {
+    /// Whether a rejoin saved it as a precaution. Users have usually changed or deleted its key on purpose.
+    pub fn is_older(&self) -> bool {
+        self.origin.as_ref().is_some_and(|origin| origin.reason == Reason::Older)
+    }
 }
 
 /// Reads all saved values. A key can occur more than once.

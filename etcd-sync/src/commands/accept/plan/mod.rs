@@ -54,8 +54,6 @@ struct LostKey {
 pub struct AcceptPlan {
     pub link: String,
     pub request: ApprovalRequest,
-    /// Whether the clusters were compared. False if the approval cannot remove anything.
-    pub compared: bool,
     /// The link's first sync is not complete, so the replaced values are the standby's own.
     pub is_first_sync: bool,
     /// Time (Unix milliseconds) and author of an existing valid approval.
@@ -75,7 +73,6 @@ impl AcceptPlan {
         AcceptPlan {
             link: link.to_owned(),
             request,
-            compared: false,
             is_first_sync: false,
             approved: None,
             now_ms,

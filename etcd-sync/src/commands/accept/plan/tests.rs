@@ -139,7 +139,7 @@ fn loss_table_includes_the_counts_reported_by_the_synchronizer() {
     ] {
         assert!(text.contains(row), "{text}");
     }
-    let nothing_now = AcceptPlan { compared: true, ..AcceptPlan::new("default", plan.request.clone(), UnixMs(1)) };
+    let nothing_now = AcceptPlan::new("default", plan.request.clone(), UnixMs(1));
     let text = nothing_now.text(9, &Site::default());
     assert!(text.contains("secrets     other") && !text.contains("First keys"), "{text}");
 }
@@ -150,7 +150,6 @@ fn checkpoint_at(primary: ClusterId, revision: Revision) -> Checkpoint {
 
 fn plan(topic: Topic) -> AcceptPlan {
     let mut plan = AcceptPlan::new("default", request_for(topic), UnixMs(60_000));
-    plan.compared = true;
     for (name, loss) in [
         ("configmaps/apps/a", Loss::Deleted),
         ("configmaps/apps/b", Loss::Undecided),

@@ -128,10 +128,6 @@ impl AcceptPlan {
     }
 
     fn losses(&self, text: &mut String, limit: usize) {
-        if !self.compared {
-            text.push_str("This approval deletes nothing. The next resync may need a separate approval.\n");
-            return;
-        }
         let groups = self.all_groups().len();
         if groups == 0 {
             text.push_str("This standby would lose nothing.\n");
@@ -203,7 +199,6 @@ impl AcceptPlan {
         PlanJson {
             link: &self.link,
             question: &self.request,
-            compared: self.compared,
             deleted: self.total.deleted,
             undecided: self.undecided,
             replaced: self.total.replaced,
@@ -249,7 +244,6 @@ impl AcceptResult {
 pub struct PlanJson<'a> {
     link: &'a str,
     question: &'a ApprovalRequest,
-    compared: bool,
     deleted: u64,
     undecided: u64,
     replaced: u64,

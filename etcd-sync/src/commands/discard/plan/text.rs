@@ -117,12 +117,7 @@ fn counts_text(found: &Differences) -> String {
         (found.kept_local, "to keep (local before the promotion, or filtered by content)"),
     ];
     let width = rows.iter().map(|(count, _)| count.to_string().len()).max().unwrap_or(1);
-    let mut text = rows.map(|(count, label)| format!("  {count:width$}  {label}\n")).concat();
-    if found.superseded > 0 {
-        let values = count(found.superseded, "value");
-        text += &paragraph(&format!("Not saved: {values} that the kept cluster had, and has changed or deleted."));
-    }
-    text
+    rows.map(|(count, label)| format!("  {count:width$}  {label}\n")).concat()
 }
 
 fn format_key_list(heading: &str, lines: &CappedList<ListedKey>, limit: usize) -> String {

@@ -98,7 +98,6 @@ impl<'a> PlanView<'a> {
             deleted_here: (&found.deleted_here).into(),
             only_here: (&found.only_here).into(),
             totals: found.totals(),
-            superseded: found.superseded,
             same_written_later: found.same_later,
             own: found.kept_local,
         }
@@ -209,7 +208,6 @@ struct PlanJson<'a> {
     only_here: KeysJson<'a>,
     #[serde(flatten)]
     totals: TotalsJson<'a>,
-    superseded: u64,
     same_written_later: u64,
     own: u64,
 }

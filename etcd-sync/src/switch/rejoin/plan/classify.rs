@@ -53,8 +53,6 @@ pub struct ClassifiedKey {
     /// The revision that wrote the new primary's value, if it has one.
     pub new_revision: Option<PrimaryRevision>,
     pub origin: Origin,
-    /// The old primary's value is superseded, and is not saved. Only set if the values are saved in etcd.
-    pub is_superseded: bool,
     /// The most that the database grows by the copy of this key.
     pub copy_growth: u64,
     /// The new primary's value will wait, so the old primary's object disappears.
@@ -167,7 +165,7 @@ impl ClassifiedKey {
 
     /// The old primary's value, if it must be saved.
     pub fn value_to_save(&self) -> Option<&KeyValue> {
-        self.old.as_ref().filter(|_| self.class.is_lost() && !self.is_superseded)
+        self.old.as_ref().filter(|_| self.class.is_lost())
     }
 
     /// The reason why a rejoin saves that value.
@@ -179,7 +177,7 @@ impl ClassifiedKey {
             KeyClass::Unreplicated { .. } => Reason::NotReplicated,
             KeyClass::NeverActivated => Reason::NeverActivated,
             KeyClass::Dependent => Reason::Dependent,
-            _ => Reason::Unproved,
+            _ => Reason::Older,
         }
     }
 }

@@ -59,8 +59,6 @@ pub struct Differences {
     pub unreplicated_replaced: u64,
     /// Older values that the new primary has replaced since.
     pub replaced: u64,
-    /// The number of values that are deleted or replaced without being saved, because they are superseded.
-    pub superseded: u64,
     /// The number of keys created on the new primary.
     pub new: u64,
     /// Keys with equal values.
@@ -86,7 +84,6 @@ impl Differences {
             dependents: Vec::new(),
             unreplicated_replaced: 0,
             replaced: 0,
-            superseded: 0,
             new: 0,
             same: 0,
             same_later: 0,
@@ -99,7 +96,6 @@ impl Differences {
     /// Counts a key. `saved_growth` is the space that its saved value needs.
     pub fn add(&mut self, one: &ClassifiedKey, saved_growth: u64) {
         let &ClassifiedKey { ref key, class, revision, origin, .. } = one;
-        self.superseded += u64::from(one.is_superseded);
         self.saved_growth += saved_growth;
         self.copy_growth += one.copy_growth;
         let line = |note| move |_| ListedKey { key: printable(key).into(), note, revision };
@@ -132,7 +128,7 @@ impl Differences {
     }
 
     pub fn to_save(&self) -> u64 {
-        self.deletions() + self.overwrites() + self.dependents.len() as u64 - self.superseded
+        self.deletions() + self.overwrites() + self.dependents.len() as u64
     }
 
     /// The number of keys to create on the old primary, including those that it had deleted.

@@ -8,7 +8,6 @@ mod local_keys;
 mod refusal;
 mod result;
 mod reversal;
-mod superseded;
 mod terms;
 
 pub use self::baseline::Baseline;
@@ -19,7 +18,6 @@ pub use self::local_keys::LocalKeys;
 pub use self::refusal::PairRefusal;
 pub use self::result::{CompactedRange, FinalComparison, RejoinResult, recovered_outcome, warning};
 pub use self::reversal::{check_kept, own_demotion, start_of_discard};
-pub use self::superseded::{ReplicatedKeys, may_be_superseded};
 pub use self::terms::Terms;
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use etcd_sync_harness::etcd::Cluster;
+use etcd_sync_harness::load::load;
 
 use super::*;
 
@@ -41,23 +42,25 @@ async fn start_with_data() -> Result<Link> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn superseded_values_are_neither_saved_nor_a_loss() -> Result<()> {
+async fn older_values_are_saved_and_return_only_if_selected() -> Result<()> {
     let mut link = start_with_data().await?;
-    for is_compacted in [false, true] {
-        link.primary.put(SECRET, "1").await?;
-        link = switch_over(link).await?;
-        for key in config_keys(5) {
-            link.primary.put(&key, format!("compacted: {is_compacted}")).await?;
-        }
-        link.primary.delete(SECRET).await?;
-        if is_compacted {
-            compact(&link.primary).await?;
-        }
-        let rejoined = run_in_pod(&link, "rejoin", &[]).await?;
-        ensure!(rejoined["plan"]["superseded"] == 6 && rejoined["result"]["saved"] == 0, "{rejoined:#}");
-        let offered = run_in_pod(&link, "restore", &["--saved", "--dry-run"]).await?;
-        ensure!(offered["plan"] == serde_json::json!([]), "{offered:#}");
-    }
+    let deleted = &config_keys(1)[0];
+    // More keys than the synchronizer may save.
+    let many = |value: &str| Vec::from_iter((0..1_100).map(|at| (format!("{LATE}-{at}").into_bytes(), value.into())));
+    load(&link.primary.client(), many("first"), 2).await?;
+    link = switch_over(link).await?;
+    load(&link.primary.client(), many("second"), 2).await?;
+    link.primary.delete(deleted).await?;
+    compact(&link.primary).await?;
+    let rejoined = run_in_pod(&link, "rejoin", &[]).await?;
+    ensure!(rejoined["result"]["saved"] == 1_101, "{rejoined:#}");
+    let offered = run_in_pod(&link, "restore", &["--saved", "--dry-run"]).await?;
+    ensure!(offered["plan"] == serde_json::json!([]), "{offered:#}");
+
+    let selection = format!("--below={}", str::from_utf8(deleted)?);
+    let flags = ["--from=saved", &selection, "--other-values=restore", "--yes"];
+    let restored = crate::rewind::rewind(&link, "restore", &flags).await?;
+    ensure!(link.primary.get(deleted).await?.is_some_and(|kv| kv.value == "first"), "{restored:?}");
     switch_over(link).await.map(drop)
 }
 
@@ -79,7 +82,7 @@ async fn value_that_the_standby_lacked_at_the_promotion_is_saved() -> Result<()>
         }
         link.primary.restart_all().await?;
         let rejoined = run_in_pod(&link, "rejoin", &[]).await?;
-        ensure!(rejoined["plan"]["superseded"] == 0 && rejoined["result"]["saved"] == 1, "{rejoined:#}");
+        ensure!(rejoined["result"]["saved"] == 1, "{rejoined:#}");
     }
     Ok(())
 }

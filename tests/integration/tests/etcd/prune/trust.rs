@@ -176,7 +176,7 @@ async fn values_saved_in_a_pod_outlive_the_pod() -> Result<()> {
 
     // Create more data than can be saved in the standby's etcd.
     let large = "x".repeat(1 << 20);
-    for number in 0..17 {
+    for number in 0..65 {
         link.standby.put(&format!("/registry/configmaps/team-a/large-{number}"), &large).await?;
     }
     let output = in_pod(&["--yes"]).await?;
