@@ -21,7 +21,7 @@ rules:
   - {apiGroups: [""], resources: [pods], resourceNames: [etcd-sync-sign], verbs: [get, delete]}
   # The pod returns the certificate in its log.
   - {apiGroups: [""], resources: [pods/log], resourceNames: [etcd-sync-sign], verbs: [get]}
-  # The CA of the API server, if the Secret with the token has no ca.crt.
+  # The CA of the API server, if the chart has active_cluster_fingerprint instead of a ca.crt.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [kube-root-ca.crt], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -23,6 +23,8 @@ spec:
     #active_cluster_token_secret_ref: primary-global-token
     # Or the token itself.
     #active_cluster_token: eyJhbGciOi
+    # Only without the primary's ca.crt in that Secret. The log of the Job etcd-sync-bootstrap shows how to get it.
+    #active_cluster_fingerprint: '3A:F1:…'
     monitor_check_interval: 1
     detail: false
     workload_clusters: true

@@ -1,5 +1,5 @@
 # Values of the etcd-sync chart. Install it in the STANDBY cluster, the one that receives the data.
-# The first seven are the parameters of the platform's plugin form.
+# The values above `sites` are the parameters of the platform's plugin form.
 
 # Address of the primary cluster: its virtual IP, IPv4 or IPv6, or a host name, without a port.
 # Its etcd is expected at port 2379, its API server (queried for its version only) at 6443.
@@ -14,8 +14,12 @@ active_cluster_etcd_endpoints: ""
 standby_cluster_etcd_endpoints: ""
 
 # Secret in this namespace with a token for the primary's API server (key `token`) and its CA certificates (key `ca.crt`).
-# Without `ca.crt`, the first connection trusts the CA that the server names and adds it to the Secret. Empty: etcd-sync-active-cluster-token.
+# Empty: etcd-sync-active-cluster-token.
 active_cluster_token_secret_ref: ""
+
+# Without that `ca.crt`: SHA-256 fingerprints of the certificates of the primary's API servers, "3A:F1:…". A list, or one string
+# with commas. The bootstrap Job's refusal shows how to get them. The Job then adds `ca.crt` to the Secret.
+active_cluster_fingerprint: ""
 
 # Minutes between two comparisons of all keys, 1 to 1440.
 monitor_check_interval: 1
@@ -105,7 +109,7 @@ standby:
   # host: the bootstrap Job copies etcd's CA certificate, a client certificate and its key from the control-plane node into a Secret.
   # secret: you create the Secret, with ca.crt, tls.crt and tls.key; without a name the endpoints are http.
   certificates: host
-  # Name of that Secret. If the Job created it, it remains after uninstalling. Delete it yourself.
+  # Name of that Secret.
   secret: etcd-sync-standby-etcd
   # Folder on control-plane nodes, with the CA certificate and a certificate that etcd accepts from a client. Empty: the default
   # of kubeadm, k3s or RKE2 (files/distributions.yaml), by the cluster's version. The same holds for each file.
@@ -164,8 +168,9 @@ bootstrap:
 
 # Before the release is uninstalled, a Job checks for objects, pods and controllers that wait for the promotion (docs/concepts.md). If the
 # primary is down, it promotes this cluster and activates them. If the primary is up and any are waiting, uninstalling fails.
+# The credentials that etcd-sync created are deleted with the release.
 uninstall:
-  # false: no Job. Waiting objects, the pod block and the holds are kept for a later installation with the same link name.
+  # false: no Job. Waiting objects, the pod block, the holds and the credentials are kept for a later installation with the same link name.
   activate: true
   resources:
     requests: {cpu: 50m, memory: 64Mi}
@@ -234,7 +239,7 @@ networkPolicy:
 metrics:
   serviceMonitor: auto
   rules: auto
-  # Labels of both, if your Prometheus selects by labels: {release: kube-prometheus-stack}.
+  # Labels of both: {release: kube-prometheus-stack}. Empty: the matchLabels of the cluster's Prometheus objects.
   labels: {}
   # URL of this release's docs folder, used as the prefix of each alert's runbook_url. Empty: "docs".
   docsUrl: ""

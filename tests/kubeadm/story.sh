@@ -189,7 +189,7 @@ rejoin_after_failover() {
 # Removes the primary's installation by the manual. Then follows the platform's failover: with a dead primary, uninstalling promotes.
 uninstall() {
   name_roles site-a site-b
-  manual_block docs/upgrades.md "helm uninstall" | grep -v 'only with cert-manager\|prepared node' | run_on admin
+  manual_block docs/upgrades.md "helm uninstall" | grep -v 'prepared node' | run_on admin
   manual_block docs/upgrades.md "helm uninstall" | grep 'prepared node' | run_on site-b
   await prints "No resources" on site-b kubectl -n cpaas-system get all,secrets,leases
   serves site-b

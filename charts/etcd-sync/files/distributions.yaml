@@ -5,7 +5,6 @@
 # https://kubernetes.io/docs/reference/setup-tools/kubeadm/implementation-details/
 kubeadm:
   kubeconfig: /etc/kubernetes/admin.conf
-  apiServerCa: /etc/kubernetes/pki/ca.crt
   pki: {directory: /etc/kubernetes/pki/etcd, ca: ca.crt, caKey: ca.key, cert: healthcheck-client.crt, key: healthcheck-client.key}
   apiServer:
     stop: mkdir -p /etc/kubernetes/stopped && mv /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/stopped/
@@ -27,7 +26,6 @@ k3s:
   # pkg/datadir/datadir.go
   kubeconfig: /etc/rancher/k3s/k3s.yaml
   # pkg/daemons/control/deps/deps.go
-  apiServerCa: /var/lib/rancher/k3s/server/tls/server-ca.crt
   pki: {directory: /var/lib/rancher/k3s/server/tls/etcd, ca: server-ca.crt, caKey: server-ca.key, cert: client.crt, key: client.key}
   # One process runs etcd and the API server, so it is restarted as a server with only etcd. The restart returns when
   # etcd has a leader (pkg/cli/server/server.go). The last file of the directory wins (pkg/configfilearg/parser.go).
@@ -49,7 +47,6 @@ rke2:
   markers: {version: +rke2, key: "clusterroles/system:rke2-controller"}
   ownKeys: [/bootstrap/, rke2/apiaddresses, rke2/etcd/]
   kubeconfig: /etc/rancher/rke2/rke2.yaml
-  apiServerCa: /var/lib/rancher/rke2/server/tls/server-ca.crt
   pki: {directory: /var/lib/rancher/rke2/server/tls/etcd, ca: server-ca.crt, caKey: server-ca.key, cert: client.crt, key: client.key}
   # Each start writes the static pods again, so moving a manifest does not last. It ends the pods of disabled components
   # (pkg/executor/staticpod/cleanup.go).

@@ -11,6 +11,7 @@ config:
   active_cluster_etcd_endpoints: ''
   standby_cluster_etcd_endpoints: ''
   active_cluster_token_secret_ref: ''
+  active_cluster_fingerprint: ''
   monitor_check_interval: 1
   detail: false
   workload_clusters: true
@@ -64,6 +65,17 @@ deployDescriptors:
       - 'urn:alm:descriptor:description:en:Name of a Secret in cpaas-system with a token for the primary''s API server in its key token, and optionally the CA certificates in ca.crt. If empty, etcd-sync-active-cluster-token.'
       - 'urn:alm:descriptor:description:zh:cpaas-system 命名空间中 Secret 的名称，其 token 键保存主集群 API Server 的令牌，可选的 ca.crt 键保存 CA 证书。留空时使用 etcd-sync-active-cluster-token。'
       - 'urn:alm:descriptor:description:ru:Имя Secret в cpaas-system с токеном API-сервера основного кластера в ключе token и, если нужно, с корневыми сертификатами в ca.crt. Если пусто, etcd-sync-active-cluster-token.'
+  - path: active_cluster_fingerprint
+    displayName: Active Global Cluster Fingerprint
+    description: 'Only if the token Secret has no ca.crt. SHA-256 fingerprints of the API server certificates of the primary, comma separated. The log of the Job etcd-sync-bootstrap shows how to get them.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:text'
+      - 'urn:alm:descriptor:label:en:Active Global Cluster Fingerprint'
+      - 'urn:alm:descriptor:label:zh:活跃 global 集群证书指纹'
+      - 'urn:alm:descriptor:label:ru:Отпечаток сертификата активного кластера global'
+      - 'urn:alm:descriptor:description:en:Only if the token Secret has no ca.crt. SHA-256 fingerprints of the API server certificates of the primary, comma separated. The log of the Job etcd-sync-bootstrap shows how to get them.'
+      - 'urn:alm:descriptor:description:zh:仅当 Token Secret 中没有 ca.crt 时需要填写。主集群 API Server 证书的 SHA-256 指纹，以逗号分隔。获取方法见 Job etcd-sync-bootstrap 的日志。'
+      - 'urn:alm:descriptor:description:ru:Нужно, только если в Secret с токеном нет ca.crt. Отпечатки SHA-256 сертификатов API-серверов основного кластера, через запятую. Как их получить, показано в журнале Job etcd-sync-bootstrap.'
   - path: monitor_check_interval
     displayName: Data Check Interval
     description: 'Minutes between two comparisons of all keys of both clusters, 1 to 1440.'
@@ -193,6 +205,17 @@ editDescriptors:
       - 'urn:alm:descriptor:description:en:Name of a Secret in cpaas-system with a token for the primary''s API server in its key token, and optionally the CA certificates in ca.crt. If empty, etcd-sync-active-cluster-token.'
       - 'urn:alm:descriptor:description:zh:cpaas-system 命名空间中 Secret 的名称，其 token 键保存主集群 API Server 的令牌，可选的 ca.crt 键保存 CA 证书。留空时使用 etcd-sync-active-cluster-token。'
       - 'urn:alm:descriptor:description:ru:Имя Secret в cpaas-system с токеном API-сервера основного кластера в ключе token и, если нужно, с корневыми сертификатами в ca.crt. Если пусто, etcd-sync-active-cluster-token.'
+  - path: active_cluster_fingerprint
+    displayName: Active Global Cluster Fingerprint
+    description: 'Only if the token Secret has no ca.crt. SHA-256 fingerprints of the API server certificates of the primary, comma separated. The log of the Job etcd-sync-bootstrap shows how to get them.'
+    x-descriptors:
+      - 'urn:alm:descriptor:com.tectonic.ui:text'
+      - 'urn:alm:descriptor:label:en:Active Global Cluster Fingerprint'
+      - 'urn:alm:descriptor:label:zh:活跃 global 集群证书指纹'
+      - 'urn:alm:descriptor:label:ru:Отпечаток сертификата активного кластера global'
+      - 'urn:alm:descriptor:description:en:Only if the token Secret has no ca.crt. SHA-256 fingerprints of the API server certificates of the primary, comma separated. The log of the Job etcd-sync-bootstrap shows how to get them.'
+      - 'urn:alm:descriptor:description:zh:仅当 Token Secret 中没有 ca.crt 时需要填写。主集群 API Server 证书的 SHA-256 指纹，以逗号分隔。获取方法见 Job etcd-sync-bootstrap 的日志。'
+      - 'urn:alm:descriptor:description:ru:Нужно, только если в Secret с токеном нет ca.crt. Отпечатки SHA-256 сертификатов API-серверов основного кластера, через запятую. Как их получить, показано в журнале Job etcd-sync-bootstrap.'
   - path: monitor_check_interval
     displayName: Data Check Interval
     description: 'Minutes between two comparisons of all keys of both clusters, 1 to 1440.'
@@ -282,6 +305,7 @@ valuesTemplates:
     active_cluster_etcd_endpoints: << .MiConfig.active_cluster_etcd_endpoints | default "" | quote >>
     standby_cluster_etcd_endpoints: << .MiConfig.standby_cluster_etcd_endpoints | default "" | quote >>
     active_cluster_token_secret_ref: << .MiConfig.active_cluster_token_secret_ref | default "" | quote >>
+    active_cluster_fingerprint: << .MiConfig.active_cluster_fingerprint | default "" | quote >>
     active_cluster_token: << .MiConfig.active_cluster_token | default "" | quote >>
     monitor_check_interval: << .MiConfig.monitor_check_interval | default 1 >>
     detail: << .MiConfig.detail | default false >>

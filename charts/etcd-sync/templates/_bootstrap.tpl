@@ -51,9 +51,13 @@ Whether active_cluster_token goes into a temporary Secret, from which the Job co
 Both values are set while the platform's users move the token into a Secret. That Secret is never replaced.
 */}}
 {{- define "etcd-sync.stagesToken" -}}
-{{- if and .Values.active_cluster_token (not .Values.active_cluster_token_secret_ref) -}}
-{{- if or .Release.IsUpgrade (lookup "v1" "Secret" .Release.Namespace (include "etcd-sync.tokenSecret" .)) }}true{{ end -}}
-{{- end -}}
+{{- if and .Values.active_cluster_token (not .Values.active_cluster_token_secret_ref) }}true{{ end }}
+{{- end }}
+
+{{/* The rules of both hooks, to find the credentials that etcd-sync created, and to set their owners or delete them. */}}
+{{- define "etcd-sync.ownerRules" -}}
+- {apiGroups: [""], resources: [secrets], verbs: [list, patch, delete]}
+- {apiGroups: [cert-manager.io], resources: [issuers, certificates], verbs: [list, patch, delete]}
 {{- end }}
 
 {{/* The list of Secrets that the pod creates. */}}
@@ -113,12 +117,15 @@ spec:
         - --primary-client-secret={{ $values.primary.clientSecret }}
         - --primary-image={{ $values.bootstrap.primaryImage | default (include "etcd-sync.image" .root) }}
         - {{ printf "--primary-pod=%s" (include "etcd-sync.primaryPod" .root) | quote }}
+        {{- with include "etcd-sync.list" ($values.active_cluster_fingerprint | default "") }}
+        - {{ printf "--active-cluster-fingerprint=%s" . | quote }}
+        {{- end }}
         {{- end }}
         {{- if or $primary $stagesToken }}
         - --active-cluster-token-secret={{ include "etcd-sync.tokenSecret" .root }}
         {{- end }}
         {{- if $stagesToken }}
-        - {{ printf "--store-token-of=%s" (include "etcd-sync.primaryVip" .root) | quote }}
+        - --store-token
         {{- end }}
         {{- if and $isHook $values.monitor.tokenSecret .root.Release.IsUpgrade (not $values.bootstrap.skipPreflight) }}
         - --required-token-file=/etc/etcd-sync/monitor/token

@@ -351,10 +351,11 @@ pod that never starts. "isHook" adds the files that the bootstrap hook checks, a
       {{- include "etcd-sync.source" (dict "secret" . "key" "encryption-provider.conf" "path" "encryption/encryption-provider.conf" "optional" (or $job (ne $fromHostToo ""))) | nindent 6 }}
       {{- end }}
       {{- end }}
-      {{- with .tokenSecret | default (include "etcd-sync.tokenSecret" .root) }}
+      {{- $stagedToken := .tokenSecret }}
+      {{- with include "etcd-sync.tokenSecret" .root }}
       {{- if ne $who "monitor" }}
       {{- /* Optional, so that pods start without it. Only the bootstrap Job needs it, and reports if it is missing. */}}
-      {{- include "etcd-sync.source" (dict "secret" . "key" "token" "path" "active-cluster/token" "optional" true) | nindent 6 }}
+      {{- include "etcd-sync.source" (dict "secret" ($stagedToken | default .) "key" "token" "path" "active-cluster/token" "optional" true) | nindent 6 }}
       {{- include "etcd-sync.source" (dict "secret" . "key" "ca.crt" "path" "active-cluster/ca.crt" "optional" true) | nindent 6 }}
       {{- end }}
       {{- end }}
@@ -460,4 +461,15 @@ capabilities: {drop: [ALL]}
 {{- define "etcd-sync.wanted" -}}
 {{- $known := .root.Capabilities.APIVersions.Has (printf "monitoring.coreos.com/v1/%s" .kind) -}}
 {{- if or (eq (toString .value) "true") (and (eq (toString .value) "auto") $known) }}true{{ end }}
+{{- end }}
+
+{{/* The labels of the rules and the ServiceMonitors, as JSON: metrics.labels, or else those by which a Prometheus selects them. */}}
+{{- define "etcd-sync.metricsLabels" -}}
+{{- $labels := deepCopy (.Values.metrics.labels | default dict) -}}
+{{- if and (not $labels) (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1/Prometheus") -}}
+{{- range (lookup "monitoring.coreos.com/v1" "Prometheus" "" "").items -}}
+{{- $_ := merge $labels (dig "spec" "ruleSelector" "matchLabels" dict .) (dig "spec" "serviceMonitorSelector" "matchLabels" dict .) -}}
+{{- end -}}
+{{- end -}}
+{{ toJson $labels }}
 {{- end }}

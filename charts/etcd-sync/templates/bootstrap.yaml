@@ -34,43 +34,26 @@ data:
 {{ include "etcd-sync.networkPolicy" (dict "root" . "app" "etcd-sync-bootstrap" "hook" (list $when "-10")) }}
 {{- end }}
 {{- $stagesToken := include "etcd-sync.stagesToken" . }}
-{{- with and (not .Values.active_cluster_token_secret_ref) .Values.active_cluster_token }}
+{{- with and $stagesToken .Values.active_cluster_token }}
 {{- /* The platform's guide passes a JWT in base64. Other tokens may look like base64 too, and stay as they are. */}}
 {{- $decoded := b64dec . | trim }}
 {{- $token := regexMatch "^eyJ[-_A-Za-z0-9]+([.][-_A-Za-z0-9]+){2}$" $decoded | ternary $decoded . }}
-{{- $vip := include "etcd-sync.primaryVip" $ }}
-{{- $there := lookup "v1" "Secret" $.Release.Namespace (include "etcd-sync.tokenSecret" $) | default dict }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ if $stagesToken }}etcd-sync-new-token{{ else }}{{ include "etcd-sync.tokenSecret" $ }}{{ end }}
+  name: etcd-sync-new-token
   namespace: {{ $.Release.Namespace }}
   labels:
     {{- $labels | nindent 4 }}
   annotations:
-    {{- if $stagesToken }}
-    {{- include "etcd-sync.hook" (list $when "-10") | nindent 4 }}
-    {{- else }}
-    # The Secret outlives the hook, because the pods use it too.
-    helm.sh/hook: {{ $when }}
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation
-    etcd-sync/active-cluster-vip: {{ quote $vip }}
-    {{- end }}
-{{- if eq (dig "metadata" "annotations" "etcd-sync/active-cluster-vip" $vip $there) $vip }}
-{{- with dig "data" "ca.crt" "" $there }}
-data:
-  # The API server's CA certificate, unless it is known to belong to another address.
-  ca.crt: {{ . }}
-{{- end }}
-{{- end }}
+    {{- /* Older versions of Helm keep this Secret if the Job fails. As a hook of the uninstallation, it is deleted then. */}}
+    {{- include "etcd-sync.hook" (list (print $when ",pre-delete") "-10") | nindent 4 }}
 stringData:
   token: {{ quote $token }}
 {{- end }}
 {{- $secrets := include "etcd-sync.made" . | fromJsonArray }}
 {{- if $stagesToken }}{{ $secrets = append $secrets (include "etcd-sync.tokenSecret" .) | uniq }}{{ end }}
-{{- if $secrets }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -82,20 +65,18 @@ metadata:
   annotations:
     {{- include "etcd-sync.hook" (list $when "-10") | nindent 4 }}
 rules:
+  {{- include "etcd-sync.ownerRules" . | nindent 2 }}
+  {{- if $secrets }}
   # The Secrets that the Job creates. Permission to create cannot be limited to a name.
   - {apiGroups: [""], resources: [secrets], verbs: [create]}
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: {{ toJson $secrets }}
     verbs: [get, update]
+  {{- end }}
   {{- if include "etcd-sync.makesPrimary" . }}
   # Where the cluster has cert-manager, it issues the client certificate.
   - {apiGroups: [cert-manager.io], resources: [issuers, certificates], verbs: [create]}
-  # For the cleanup if cert-manager does not issue the certificate.
-  - apiGroups: [cert-manager.io]
-    resources: [issuers, certificates]
-    resourceNames: [remote-etcd-issuer, {{ .Values.primary.clientSecret }}]
-    verbs: [delete]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -109,7 +90,6 @@ metadata:
     {{- include "etcd-sync.hook" (list $when "-9") | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: etcd-sync-bootstrap}
 subjects: [{kind: ServiceAccount, name: etcd-sync-bootstrap, namespace: {{ .Release.Namespace }}}]
-{{- end }}
 ---
 apiVersion: batch/v1
 kind: Job

@@ -1,4 +1,5 @@
 {{- $metrics := .Values.metrics }}
+{{- $selected := include "etcd-sync.metricsLabels" . | fromJson }}
 {{- if include "etcd-sync.wanted" (dict "root" . "value" $metrics.serviceMonitor "kind" "ServiceMonitor") }}
 {{- range $app := list "etcd-sync" "etcd-sync-monitor" }}
 ---
@@ -8,10 +9,7 @@ metadata:
   name: {{ $app }}
   namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "etcd-sync.labels" (dict "root" $ "app" $app) | nindent 4 }}
-    {{- with $metrics.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- merge (dict) $selected (include "etcd-sync.labels" (dict "root" $ "app" $app) | fromYaml) | toYaml | nindent 4 }}
 spec:
   selector:
     matchLabels: {app: {{ $app }}}
@@ -40,10 +38,7 @@ metadata:
   name: etcd-sync
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "etcd-sync.labels" (dict "root" . "app" "etcd-sync-monitor") | nindent 4 }}
-    {{- with $metrics.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- merge (dict) $selected (include "etcd-sync.labels" (dict "root" . "app" "etcd-sync-monitor") | fromYaml) | toYaml | nindent 4 }}
 spec:
   {{- /* Only this release: another link's metrics are not relevant here. */}}
   {{- $own := printf "namespace=%q" .Release.Namespace }}

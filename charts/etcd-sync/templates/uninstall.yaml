@@ -25,6 +25,31 @@ metadata:
     {{- $labels | nindent 4 }}
   annotations:
     {{- include "etcd-sync.hook" (list $when "-10") | nindent 4 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $app }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+  annotations:
+    {{- include "etcd-sync.hook" (list $when "-10") | nindent 4 }}
+rules:
+  {{- include "etcd-sync.ownerRules" . | nindent 2 }}
+  - {apiGroups: [apps], resources: [deployments], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $app }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- $labels | nindent 4 }}
+  annotations:
+    {{- include "etcd-sync.hook" (list $when "-9") | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $app }}}
+subjects: [{kind: ServiceAccount, name: {{ $app }}, namespace: {{ .Release.Namespace }}}]
 {{- /* Objects outside of the release's namespace need a separate name for each release. */}}
 {{- $name := printf "%s-%s" $app .Release.Namespace }}
 ---

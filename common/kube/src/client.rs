@@ -3,19 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use common_net::tls_error;
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{Api, Client, Config};
+use kube::{Client, Config};
+use rustls::ClientConfig;
 
 use crate::access::ApiServer;
 use crate::credentials::{use_authorities, use_token};
-use crate::error::{ClientError, Error, request};
+use crate::error::ClientError;
 
 /// A short timeout, so that an unresponsive server does not block other work.
 const TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Kubernetes publishes the API server's CA certificates in this ConfigMap, in every namespace.
-const ROOTS: &str = "kube-root-ca.crt";
 
 /// Builds a client without connecting. The token and CA files are reloaded periodically.
 ///
@@ -23,6 +19,14 @@ const ROOTS: &str = "kube-root-ca.crt";
 /// A file is unreadable or invalid.
 pub fn client(server: &ApiServer) -> Result<Client, ClientError> {
     build(server, config(server)?)
+}
+
+/// Like [`client`], but `tls` verifies the server instead of its CA file.
+///
+/// # Errors
+/// A file is unreadable or invalid.
+pub fn client_with_tls(server: &ApiServer, tls: ClientConfig) -> Result<Client, ClientError> {
+    crate::retry::with_tls(config(server)?, server.proxy.clone(), tls)
 }
 
 pub(crate) fn build(server: &ApiServer, config: Config) -> Result<Client, ClientError> {
@@ -47,29 +51,6 @@ pub(crate) fn config(server: &ApiServer) -> Result<Config, ClientError> {
     Ok(config)
 }
 
-/// Trust on first use: reads the CA certificates (PEM) that an unknown API server publishes in `namespace`, without verifying the
-/// server, so a man in the middle is not detected. `None` if the server is already trusted or a CA file is configured.
-///
-/// # Errors
-/// The server is unreachable, or denies the request.
-pub async fn fetch_ca_certificates(name: &str, server: &ApiServer, namespace: &str) -> Result<Option<Vec<u8>>, Error> {
-    if ca_file(server).is_some() {
-        return Ok(None);
-    }
-    let bad = |source: ClientError| Error::Client { cluster: name.to_owned(), source };
-    let known = client(server).map_err(bad)?;
-    match request(name, "read its version", known.apiserver_version()).await {
-        Err(Error::Unreachable { source, .. }) if tls_error::is_server_certificate_refused(&source) => {}
-        Err(error) if error.status().is_none() => return Err(error),
-        _ => return Ok(None),
-    }
-    let mut config = config(server).map_err(bad)?;
-    config.accept_invalid_certs = true;
-    let api: Api<ConfigMap> = Api::namespaced(build(server, config).map_err(bad)?, namespace);
-    let found = request(name, &format!("read the ConfigMap {namespace}/{ROOTS}"), api.get(ROOTS)).await?;
-    Ok(found.data.and_then(|mut data| data.remove("ca.crt")).map(String::into_bytes))
-}
-
 /// The API server's CA file, or `None` to use the system's roots.
 pub fn ca_file(server: &ApiServer) -> Option<PathBuf> {
     server.cacert.clone().or_else(|| ca_next_to_token(server.token_file.as_deref()?))
@@ -86,6 +67,7 @@ mod tests {
     use std::net::TcpListener;
     use std::sync::Arc;
 
+    use common_net::tls_error;
     use common_runtime::pem;
     use rustls::ServerConfig;
     use tokio_rustls::TlsAcceptor;

@@ -31,7 +31,7 @@ pub mod role;
 mod version_1;
 
 pub use access::{Access, ApiServer, KubeconfigFile};
-pub use client::{ca_file, client, fetch_ca_certificates};
+pub use client::{ca_file, client, client_with_tls};
 pub use cluster::Cluster;
 pub use error::{ClientError, Error, request};
 pub use retry::{client as client_from_config, low_latency_client};

@@ -5,11 +5,13 @@ use std::time::Duration;
 use common_net::Proxy;
 use http::header::RETRY_AFTER;
 use http::{Request, Response, StatusCode};
+use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client as Transport;
 use hyper_util::client::legacy::connect::Connect;
 use hyper_util::rt::TokioExecutor;
 use kube::client::{Body, ClientBuilder, ConfigExt};
 use kube::{Client, Config};
+use rustls::ClientConfig;
 use tokio::time::{Sleep, sleep};
 use tower::buffer::BufferLayer;
 use tower::retry::{Policy, RetryLayer};
@@ -55,6 +57,13 @@ pub(crate) fn with_connector(config: Config, proxy: Option<Proxy>) -> Result<Cli
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let connector = Connector { proxy, timeout: config.connect_timeout.unwrap_or(Duration::MAX) };
     let https = config.rustls_https_connector_with_connector(connector).map_err(Box::new)?;
+    with_transport(config, Transport::builder(TokioExecutor::new()).build(https))
+}
+
+pub(crate) fn with_tls(config: Config, proxy: Option<Proxy>, tls: ClientConfig) -> Result<Client, ClientError> {
+    check_token(&config.auth_info)?;
+    let connector = Connector { proxy, timeout: config.connect_timeout.unwrap_or(Duration::MAX) };
+    let https = HttpsConnectorBuilder::new().with_tls_config(tls).https_only().enable_http1().wrap_connector(connector);
     with_transport(config, Transport::builder(TokioExecutor::new()).build(https))
 }
 

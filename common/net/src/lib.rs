@@ -13,6 +13,7 @@
 //! ```
 
 mod proxy;
+pub mod recorder;
 pub mod tcp;
 pub mod tls_error;
 mod url;

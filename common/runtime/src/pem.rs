@@ -81,6 +81,11 @@ pub fn public_key_hash(certificate: &[u8]) -> Option<String> {
     Some(format!("sha256:{}", hex::encode(hash)))
 }
 
+/// The SHA-256 fingerprint of a certificate, in the form that `openssl x509 -fingerprint` prints.
+pub fn fingerprint(certificate: &[u8]) -> String {
+    Vec::from_iter(digest(&SHA256, certificate).as_ref().iter().map(|byte| format!("{byte:02X}"))).join(":")
+}
+
 /// Whether a certificate is X.509 version 1, as `openssl x509 -req` makes it without extensions.
 pub fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
     parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| parsed.version() == X509Version::V1)

@@ -1,7 +1,7 @@
 {{- if .Values.hub.enabled }}
 {{- $metrics := .Values.metrics }}
 {{- $metadata := include "fleet.metadata" (dict "root" . "app" "etcd-sync-hub") | fromYaml }}
-{{- $_ := merge $metadata.metadata.labels $metrics.labels }}
+{{- $_ := merge $metadata.metadata.labels (include "etcd-sync.metricsLabels" . | fromJson) }}
 {{- if include "etcd-sync.wanted" (dict "root" . "value" $metrics.serviceMonitor "kind" "ServiceMonitor") }}
 ---
 apiVersion: monitoring.coreos.com/v1

@@ -61,8 +61,6 @@ pub struct DistributionData {
     pub own_keys: Vec<String>,
     /// The administrator's kubeconfig.
     pub kubeconfig: String,
-    /// The certificate of the CA that signs the API server's certificate.
-    pub api_server_ca: String,
     pub pki: Pki,
     pub api_server: ApiServerCommands,
     pub etcd: EtcdHost,

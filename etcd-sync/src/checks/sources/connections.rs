@@ -1,12 +1,14 @@
-//! Connects once to each server to see its port, certificates and clock. No secret is sent, so untrusted certificates
-//! can be inspected too.
+//! Connects once to each server to see its port, certificates and clock. Untrusted certificates are inspected too, but
+//! their servers get no credential.
 
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use axum::http::Uri;
+use common_etcd::TlsFiles;
 use common_net::Proxy;
+use common_net::recorder::{AcceptedServers, CertificateRecorder};
 use common_runtime::pem;
 use etcd_sync_config::Config;
 use etcd_sync_config::certificates::{Certificate, CertificateError, parse};
@@ -16,10 +18,8 @@ use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::preflight::sources::api_servers::ApiClients;
 use etcd_sync_pair::read::read_within;
 use futures_util::future::join_all;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use rustls::RootCertStore;
+use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
 
@@ -86,7 +86,7 @@ struct Server {
     /// The TLS server name, if it differs from the host.
     name: Option<String>,
     /// The client certificate and key, which some servers require.
-    client: Option<(PathBuf, PathBuf)>,
+    client: Option<TlsFiles>,
     proxy: Option<Proxy>,
 }
 
@@ -148,7 +148,7 @@ fn servers(config: &Config, clusters: &ApiClients, pair: &Pair) -> Vec<Server> {
         [(Side::Primary, &pair.primary, &config.primary), (Side::Standby, &pair.standby, &config.standby)]
     {
         let options = connection.options();
-        let client = options.tls.and_then(|files| files.cert.zip(files.key));
+        let client = options.tls.filter(|files| files.cert.is_some());
         let mut addresses = etcd.addresses();
         // A single member is behind the configured endpoint.
         let members = etcd.member_addresses().filter(|members| side == Side::Standby && members.len() > 1);
@@ -213,12 +213,12 @@ async fn inspect(server: &Server) -> Inspection {
         inspection.clocks.extend(measure_clock_offset(server, stream).await);
         return inspection;
     }
-    let recorder = Arc::new(CertificateRecorder::new());
+    let recorder = CertificateRecorder::new(accepted_servers(server));
     let handshake = match connector(server, &recorder) {
         Ok((connector, name)) => read_within(HANDSHAKE_LIMIT, connector.connect(name, stream)).await,
         Err(why) => Err(why),
     };
-    let presented = std::mem::take(&mut *recorder.presented.lock().unwrap_or_else(PoisonError::into_inner));
+    let presented = recorder.presented();
     let identity = |found| CertificateFact { origin: server.label.clone(), usage: CertificateUse::Identity, found };
     inspection.certificates.extend(presented.iter().map(|der| identity(parse(der))));
     match handshake {
@@ -226,8 +226,8 @@ async fn inspect(server: &Server) -> Inspection {
         Err(why) if presented.is_empty() => {
             inspection.certificates.push(identity(Err(CertificateError::Unreadable(why.to_string()))))
         }
-        // The handshake may have failed only because the server requires a client certificate. The server's certificate
-        // was already recorded, so the error is ignored.
+        // The handshake may have failed only because one side does not trust the other. The server's certificate was
+        // already recorded, so the error is ignored.
         Err(_) => {}
     }
     inspection
@@ -268,18 +268,21 @@ fn date(head: &[u8]) -> Option<SystemTime> {
     httpdate::parse_http_date(value).ok()
 }
 
+/// Accepts any certificate, unless the server would get our client certificate.
+fn accepted_servers(server: &Server) -> AcceptedServers {
+    let Some(files) = &server.client else { return AcceptedServers::Any };
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(files.ca.as_deref().and_then(read_certificates).unwrap_or_default());
+    AcceptedServers::SignedBy(roots)
+}
+
 fn connector(
     server: &Server,
     recorder: &Arc<CertificateRecorder>,
 ) -> Result<(TlsConnector, ServerName<'static>), ReadError> {
-    let text = |error: rustls::Error| ReadError::Failed(error.to_string());
-    let builder = ClientConfig::builder_with_provider(Arc::clone(&recorder.provider))
-        .with_safe_default_protocol_versions()
-        .map_err(text)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::clone(recorder) as Arc<dyn ServerCertVerifier>);
-    let client = server.client.as_ref().and_then(|(cert, key)| {
-        pem::identity(pem::certificates(&pem::read(cert).ok()?).ok()?, &pem::read(key).ok()?).ok()
+    let builder = recorder.client_config().map_err(|error| ReadError::Failed(error.to_string()))?;
+    let client = server.client.as_ref().and_then(|files| {
+        pem::identity(read_certificates(files.cert.as_deref()?)?, &pem::read(files.key.as_deref()?).ok()?).ok()
     });
     let config = match client {
         Some(identity) => builder.with_client_cert_resolver(identity),
@@ -291,59 +294,40 @@ fn connector(
     Ok((TlsConnector::from(Arc::new(config)), name))
 }
 
-/// Records the server's certificates without verifying them. The connection is used only for inspection.
-#[derive(Debug)]
-struct CertificateRecorder {
-    provider: Arc<CryptoProvider>,
-    presented: Mutex<Vec<CertificateDer<'static>>>,
-}
-
-impl CertificateRecorder {
-    fn new() -> CertificateRecorder {
-        CertificateRecorder { provider: Arc::new(aws_lc_rs::default_provider()), presented: Mutex::default() }
-    }
-}
-
-impl ServerCertVerifier for CertificateRecorder {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let chain = std::iter::once(end_entity).chain(intermediates).map(|der| der.clone().into_owned());
-        *self.presented.lock().unwrap_or_else(PoisonError::into_inner) = chain.collect();
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        rustls::crypto::verify_tls12_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        rustls::crypto::verify_tls13_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
-    }
+fn read_certificates(file: &Path) -> Option<Vec<CertificateDer<'static>>> {
+    pem::certificates(&pem::read(file).ok()?).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn client_certificate_goes_only_to_a_server_of_the_configured_ca() {
+        let generate = || rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).unwrap();
+        let (served, own) = (generate(), generate());
+        let identity = pem::identity(vec![served.cert.der().clone()], &served.signing_key.serialize_pem()).unwrap();
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let builder = rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let config = builder.unwrap().with_no_client_auth().with_cert_resolver(identity);
+        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("https://{}", listener.local_addr().unwrap());
+        let folder = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: String| {
+            std::fs::write(folder.path().join(name), text).unwrap();
+            Some(folder.path().join(name))
+        };
+        for (ca, is_trusted) in [(generate().cert.pem(), false), (served.cert.pem(), true)] {
+            let (cert, key) = (write("cert", own.cert.pem()), write("key", own.signing_key.serialize_pem()));
+            let client = Some(TlsFiles { ca: write("ca", ca), cert, key });
+            let server = Server { client, ..api_server(Side::Primary, &url, None).unwrap() };
+            let handshake = async { acceptor.accept(listener.accept().await.unwrap().0).await.is_ok() };
+            let (inspection, is_connected) = tokio::join!(inspect(&server), handshake);
+            assert_eq!(is_connected, is_trusted);
+            assert!(inspection.certificates[0].found.is_ok());
+        }
+    }
 
     #[test]
     fn date_header_is_parsed_even_from_error_responses() {

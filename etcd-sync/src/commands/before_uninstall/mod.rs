@@ -33,6 +33,7 @@ use tracing::warn;
 use self::flags::BeforeUninstallArgs;
 use self::plan::{Task, UninstallRefusal, WaitingState};
 use super::activate::{ensure_primary_is_gone, is_promoted_through};
+use super::bootstrap::owners;
 use crate::checks::liveness::{PrimaryProbe, share_sighting};
 use crate::checks::{ReadinessConfig, SwitchOptions, without_primary};
 use crate::output::guards::staying_text;
@@ -61,8 +62,12 @@ pub async fn run(config: Config, options: BeforeUninstallArgs) -> Result<Command
     if let Err(error) = record::store(&config, &ended).await {
         warn!(error = format!("{error:#}"), "this result could not be stored for `etcd-sync status`");
     }
-    if let (Err(_), Some(release)) = (&ended, &options.release) {
-        print(&release.rollback_advice());
+    if let Some(release) = &options.release {
+        if ended.is_err() {
+            print(&release.rollback_advice());
+        } else if let Err(error) = Box::pin(owners::assign(&config, &release.namespace)).await {
+            print(&format!("The other credentials stay. Delete them yourself (docs/upgrades.md): {error:#}\n"));
+        }
     }
     ended.map(|_| CommandOutcome::Success)
 }
@@ -128,7 +133,7 @@ fn is_primary_alive(error: &anyhow::Error) -> bool {
 pub fn allow_unchecked(reason: &str) -> CommandOutcome {
     print(&format!(
         "The synchronizer can be uninstalled, but the check for waiting volumes failed: {reason}\n\
-         If this cluster was synchronized, its objects keep waiting and its guards stay. If it must take \
+         If this cluster was synchronized, its objects keep waiting and its guards and credentials stay. If it must take \
          over, promote it with `etcd-sync failover`.\n"
     ));
     CommandOutcome::Success

@@ -42,7 +42,7 @@ pub struct BootstrapArgs {
 
     /// Secret with the primary's API token.
     ///
-    /// This is the source of --active-cluster-token-file. If the Secret has no ca.crt, one is added.
+    /// This is the source of --active-cluster-token-file. Its ca.crt verifies the API server.
     #[arg(long, visible_alias = "primary-api-token-secret", value_name = "SECRET", value_parser = non_empty_text)]
     pub active_cluster_token_secret: Option<String>,
 
@@ -65,9 +65,13 @@ pub struct BootstrapArgs {
     #[arg(long, hide = true, value_name = "FILE")]
     pub required_token_file: Option<PathBuf>,
 
-    /// Store the token of this address in --active-cluster-token-secret, after the checks
-    #[arg(long, hide = true, value_name = "ADDRESS", value_parser = non_empty_text)]
-    pub store_token_of: Option<String>,
+    /// Fingerprints of the primary's API servers, from which ca.crt may be fetched into --active-cluster-token-secret
+    #[arg(long, hide = true, value_name = "SHA256", value_delimiter = ',', value_parser = non_empty_text)]
+    pub active_cluster_fingerprint: Vec<String>,
+
+    /// Store the token in --active-cluster-token-secret, after the checks
+    #[arg(long, hide = true, switch = false)]
+    pub store_token: bool,
 
     /// Only prepare the Secrets; run no checks
     #[arg(long, switch = false)]

@@ -14,7 +14,7 @@ pub const SIGNER_NAMESPACE: &str = "kube-system";
 pub const SIGNER: &str = "etcd-sync-sign";
 
 /// The cert-manager Issuer for etcd's CA.
-const ISSUER: &str = "remote-etcd-issuer";
+pub const ISSUER: &str = "remote-etcd-issuer";
 
 /// The lifetime of a certificate that etcd-sync signs.
 pub const CERTIFICATE_LIFETIME_S: u64 = 365 * 24 * 3600;

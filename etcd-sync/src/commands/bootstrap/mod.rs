@@ -6,6 +6,7 @@ pub mod flags;
 mod manifests;
 mod node_files;
 mod old_primary;
+pub mod owners;
 mod plan;
 mod pod_commands;
 mod secrets;
@@ -52,6 +53,11 @@ pub async fn run(mut config: Config, options: BootstrapArgs) -> Result<CommandOu
     let link = if options.skip_preflight { None } else { Some(link_of(&record(&config).await?)?) };
     if options.renew {
         return renew(config, &options, link.as_ref()).await;
+    }
+    if let Some(namespace) = &options.namespace
+        && let Err(error) = Box::pin(owners::clear(&config, namespace)).await
+    {
+        print_warning(&format!("credentials of an earlier installation may still go with the catalog: {error:#}\n"));
     }
     let credentials = credentials::prepare(&mut config, &options, link.as_ref()).await?;
     let is_checked = !options.skip_preflight && check(&config, &options).await?;

@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::kubernetes::list::list_all;
 
-/// The ownership label. A Secret without it is never overwritten.
+/// The ownership label. A Secret without it is never replaced or deleted.
 const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "etcd-sync-bootstrap");
 
 /// Cluster API's label for the objects of a cluster.
@@ -57,26 +57,29 @@ pub struct StoredSecret {
 pub async fn read(cluster: &Cluster, namespace: &str, name: &str) -> Result<Option<StoredSecret>, Error> {
     let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
     let found = cluster.request(&format!("read the Secret {namespace}/{name}"), api.get_opt(name)).await?;
-    Ok(found.map(|secret| StoredSecret { is_managed: is_managed(&secret), content: secret.data.unwrap_or_default() }))
+    Ok(found.map(|secret| StoredSecret {
+        is_managed: is_managed(&secret.metadata),
+        content: secret.data.unwrap_or_default(),
+    }))
 }
 
-/// Sets keys and annotations of a Secret, whoever created it, and keeps its others. Creates a missing Secret.
+/// Sets keys of the token's Secret, whoever created it, and keeps its others. Creates a missing Secret.
 pub async fn merge(
     cluster: &Cluster,
     namespace: &str,
     name: &str,
     files: BTreeMap<String, Vec<u8>>,
-    annotations: BTreeMap<String, String>,
 ) -> Result<WriteOutcome, Error> {
     let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
     let error_context = format!("write the Secret {namespace}/{name}");
     let found = cluster.request(&error_context, api.get_opt(name)).await?;
-    let mut secret = found.clone().unwrap_or_default();
-    secret.metadata.name = Some(name.to_owned());
-    secret.data.get_or_insert_default().extend(files.into_iter().map(|(key, file)| (key, ByteString(file))));
-    for (key, value) in annotations {
-        secret.metadata.annotations.get_or_insert_default().insert(key, value);
+    let mut secret = found.clone().unwrap_or_else(|| new_secret(name));
+    let data = secret.data.get_or_insert_default();
+    // If all that is secret in it comes from the chart, it goes with the release.
+    if files.contains_key("token") && data.keys().all(|key| key == "token" || key == "ca.crt") {
+        secret.metadata.labels.get_or_insert_default().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
     }
+    data.extend(files.into_iter().map(|(key, file)| (key, ByteString(file))));
     let params = PostParams::default();
     match found {
         Some(found) if found == secret => Ok(WriteOutcome::Unchanged),
@@ -137,13 +140,11 @@ pub async fn write(
     let error_context = format!("write the Secret {namespace}/{name}");
     match cluster.request(&error_context, api.get_opt(name)).await? {
         None => {
-            let labels = BTreeMap::from([(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned())]);
-            let metadata = ObjectMeta { name: Some(name.to_owned()), labels: Some(labels), ..ObjectMeta::default() };
-            let secret = Secret { metadata, data: Some(data), type_: Some(kind.to_owned()), ..Secret::default() };
+            let secret = Secret { data: Some(data), type_: Some(kind.to_owned()), ..new_secret(name) };
             cluster.request(&error_context, api.create(&PostParams::default(), &secret)).await?;
             Ok(WriteOutcome::Created)
         }
-        Some(found) if !is_managed(&found) => Ok(WriteOutcome::Foreign),
+        Some(found) if !is_managed(&found.metadata) => Ok(WriteOutcome::Foreign),
         Some(found) if found.data.as_ref() == Some(&data) => Ok(WriteOutcome::Unchanged),
         Some(found) if found.data.as_ref().is_some_and(&is_preferred) => Ok(WriteOutcome::Kept),
         Some(found) => {
@@ -154,6 +155,12 @@ pub async fn write(
     }
 }
 
-fn is_managed(secret: &Secret) -> bool {
-    secret.metadata.labels.as_ref().and_then(|all| all.get(MANAGED_BY.0)).map(String::as_str) == Some(MANAGED_BY.1)
+fn new_secret(name: &str) -> Secret {
+    let labels = BTreeMap::from([(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned())]);
+    let metadata = ObjectMeta { name: Some(name.to_owned()), labels: Some(labels), ..ObjectMeta::default() };
+    Secret { metadata, ..Secret::default() }
+}
+
+pub fn is_managed(metadata: &ObjectMeta) -> bool {
+    metadata.labels.as_ref().and_then(|all| all.get(MANAGED_BY.0)).map(String::as_str) == Some(MANAGED_BY.1)
 }

@@ -139,7 +139,7 @@ fn platform_install_form_parameters_set_the_matching_flags() -> Result<()> {
         ensure!(flags["active-cluster-token-file"] == "/etc/etcd-sync/active-cluster/token", "{flags}");
         let deployment = object(&objects, "Deployment", "etcd-sync")?.to_string();
         ensure!(deployment.contains(&format!("\"name\":\"{secret}\"")), "{secret}: {deployment}");
-        let rendered_secret = object(&objects, "Secret", secret);
+        let rendered_secret = object(&objects, "Secret", "etcd-sync-new-token");
         ensure!(
             rendered_secret.is_ok_and(|made| made["stringData"]["token"] == "abc")
                 == given.is_some_and(|it| it.ends_with("abc"))

@@ -178,7 +178,7 @@ async fn await_permission(
     await_true(&format!("{account:?} may {verb} {what} in {namespace}: {may}"), WAIT_TIMEOUT, has_permission).await
 }
 
-/// Installs, upgrades and uninstalls a release. Its Secrets must remain.
+/// Installs, upgrades and uninstalls a release. The user's Secrets must remain.
 async fn check_release_lifecycle(fixture: &Fixture, helm: &Helm) -> Result<()> {
     let api = fixture.plane.api();
     let place = |group: &str, kind: &str, name: &str| format!("/{group}/namespaces/{NAMESPACE}/{kind}/{name}");
@@ -188,6 +188,8 @@ async fn check_release_lifecycle(fixture: &Fixture, helm: &Helm) -> Result<()> {
         let metadata = json!({"name": name, "namespace": NAMESPACE});
         api.create(&json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata})).await?;
     }
+
+    create_prometheus(fixture).await?;
 
     // A failed preflight fails the installation without a retry, and `upgrade --install` recovers from that.
     let (output, job) = (
@@ -219,8 +221,11 @@ async fn check_release_lifecycle(fixture: &Fixture, helm: &Helm) -> Result<()> {
     let service = api.need(&place("api/v1", "services", "etcd-sync-monitor")).await?;
     ensure!(service["spec"]["ipFamilies"] == json!(["IPv4", "IPv6"]), "{service}");
     ensure!(service["spec"]["ports"][0]["port"] == 80, "{service}");
-    // The Prometheus CRDs exist, so the chart uses them by default.
-    api.need(&place("apis/monitoring.coreos.com/v1", "prometheusrules", "etcd-sync")).await?;
+    // The Prometheus CRDs exist, so the chart uses them by default, with the labels that Prometheus selects.
+    for (kind, label) in [("prometheusrules", "rules"), ("servicemonitors", "release")] {
+        let metadata = api.need(&place("apis/monitoring.coreos.com/v1", kind, "etcd-sync")).await?["metadata"].take();
+        ensure!(metadata["labels"][label] == "stack", "{metadata}");
+    }
     check_minimal_permissions(fixture).await?;
     // A successful hook leaves only its Job, for the log.
     api.need(&place("apis/batch/v1", "jobs", "etcd-sync-bootstrap")).await?;
@@ -256,6 +261,33 @@ async fn check_release_lifecycle(fixture: &Fixture, helm: &Helm) -> Result<()> {
         left == ["job.batch/etcd-sync-before-uninstall", "job.batch/etcd-sync-bootstrap"],
         "uninstalled, and these stay: {left:?}"
     );
+    Ok(())
+}
+
+/// Creates a Prometheus that selects by labels, as that of kube-prometheus-stack does.
+async fn create_prometheus(fixture: &Fixture) -> Result<()> {
+    let (api, name) = (fixture.plane.api(), "prometheuses.monitoring.coreos.com");
+    let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
+    let spec = json!({
+        "group": "monitoring.coreos.com", "scope": "Namespaced", "names": {"kind": "Prometheus", "plural": "prometheuses"},
+        "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
+    });
+    let kind = "CustomResourceDefinition";
+    api.create(
+        &json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}),
+    )
+    .await?;
+    fixture.plane.kubectl(&["wait", "crd", name, "--for=condition=Established", "--timeout=30s"]).await?;
+    let prometheus = json!({
+        "apiVersion": "monitoring.coreos.com/v1", "kind": "Prometheus", "metadata": {"name": "stack"},
+        "spec": {
+            "ruleSelector": {"matchLabels": {"rules": "stack"}},
+            "serviceMonitorSelector": {"matchLabels": {"release": "stack"}},
+        },
+    });
+    let place = "/apis/monitoring.coreos.com/v1/namespaces/default/prometheuses";
+    let made = api.request("POST", place, Some(&prometheus)).await?;
+    ensure!(made.status == 201, "{}", made.text());
     Ok(())
 }
 

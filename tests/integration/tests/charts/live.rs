@@ -14,9 +14,9 @@ use etcd_sync_harness::process::GO_SAVE_CPU;
 use etcd_sync_harness::sites::Site;
 use serde_json::Value;
 
-use crate::file;
 use crate::helm::{Helm, succeeded, validation_flags};
 use crate::release::output_text;
+use crate::{NAMESPACE, file};
 
 /// The operator's command to query the monitor.
 pub const CHECK: &str =
@@ -98,6 +98,16 @@ impl LiveCluster {
         let output = self.shell(script).await?;
         ensure!(output.status.success(), "{script}: {}: {}", output.status, output_text(&output));
         Ok(output_text(&output))
+    }
+
+    /// Waits until the objects of these kinds in the release's namespace are `expected`, apart from Helm's records.
+    pub async fn await_objects(&self, kinds: &str, expected: &[&str]) -> Result<()> {
+        let list = format!("kubectl -n {NAMESPACE} get {kinds} -l owner!=helm -o name");
+        await_until(&format!("only {expected:?} remain"), WAIT_TIMEOUT, || async {
+            let found = self.run_script(&list).await?;
+            Ok((Vec::from_iter(found.lines()) != expected).then_some(found))
+        })
+        .await
     }
 
     /// Waits until the monitor's Service reports no missed keys.

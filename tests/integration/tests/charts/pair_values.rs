@@ -60,8 +60,17 @@ fn token_is_decoded_only_if_the_result_is_a_jwt() -> Result<()> {
         (other.clone(), other.as_str()),
     ] {
         let objects = helm.render(NAMESPACE, &[VIP, &format!("--set=active_cluster_token={given}")])?;
-        assert_eq!(object(&objects, "Secret", SECRET)?["stringData"]["token"], expected);
+        assert_eq!(object(&objects, "Secret", "etcd-sync-new-token")?["stringData"]["token"], expected);
     }
+    Ok(())
+}
+
+#[test]
+fn staged_token_is_deleted_by_an_uninstallation() -> Result<()> {
+    let objects = Helm::new()?.render(NAMESPACE, &[VIP, "--set=active_cluster_token=abc"])?;
+    let annotations = &object(&objects, "Secret", "etcd-sync-new-token")?["metadata"]["annotations"];
+    assert_eq!(annotations["helm.sh/hook"], "pre-install,pre-upgrade,pre-delete");
+    assert_eq!(annotations["helm.sh/hook-delete-policy"], "before-hook-creation,hook-succeeded");
     Ok(())
 }
 

@@ -13,11 +13,12 @@ use crate::schemas::Schemas;
 use crate::{CHART, NAMESPACE, documents, file, object};
 
 /// Display name and value key.
-const PARAMETERS: [(&str, &str); 11] = [
+const PARAMETERS: [(&str, &str); 12] = [
     ("Active Global Cluster VIP", "active_cluster_vip"),
     ("Active Global Cluster ETCD Endpoints", "active_cluster_etcd_endpoints"),
     ("Standby Cluster ETCD Endpoints", "standby_cluster_etcd_endpoints"),
     ("Active Global Cluster Token Secret", "active_cluster_token_secret_ref"),
+    ("Active Global Cluster Fingerprint", "active_cluster_fingerprint"),
     ("Data Check Interval", "monitor_check_interval"),
     ("Print detail logs", "detail"),
     ("Synchronize Workload Clusters", "workload_clusters"),
@@ -234,7 +235,11 @@ fn form_values_reach_the_chart() -> Result<()> {
     }
     // The form also accepts the token itself instead of the name of its Secret.
     let objects = rendered(&json!({"config": {"active_cluster_vip": "192.0.2.10", "active_cluster_token": "abc"}}))?;
-    ensure!(object(&objects, "Secret", "etcd-sync-active-cluster-token")?["stringData"]["token"] == "abc");
+    ensure!(object(&objects, "Secret", "etcd-sync-new-token")?["stringData"]["token"] == "abc");
+    let [one, other] = ["0A", "b1"].map(|byte| [byte; 32].join(":"));
+    filled["config"]["active_cluster_fingerprint"] = json!(format!("{one}, {other}"));
+    let job = object(&rendered(&filled)?, "Job", "etcd-sync-bootstrap")?.to_string();
+    ensure!(job.contains(&format!("--active-cluster-fingerprint={one},{other}")), "{job}");
     // A minimal ModuleInfo, as written by hand.
     let map = config_file_text(&rendered(&json!({"config": {"active_cluster_vip": "192.0.2.10"}}))?)?;
     ensure!(map.contains("https://192.0.2.10:2379") && map.contains("check-interval: 1m"), "{map}");

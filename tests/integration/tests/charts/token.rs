@@ -9,8 +9,8 @@ use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::await_until;
 use etcd_sync_harness::etcd::Cluster;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::kube::ControlPlane;
 use etcd_sync_harness::kube::objects::{APPS, config_map};
+use etcd_sync_harness::kube::{ControlPlane, path};
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::sites::{API_PORT, ENCRYPTION_FILE, ETCD_PORT, Sites, decoded, secret};
 use etcd_sync_harness::virtual_ip::VirtualIp;
@@ -24,6 +24,9 @@ use crate::{NAMESPACE, file, readme};
 
 /// The Secret's name in the platform's guide.
 const SECRET: &str = "etcd-sync-active-cluster-token";
+/// The command with which the hook's refusal asks to confirm a fingerprint.
+const FINGERPRINT_COMMAND: &str =
+    "openssl s_client -connect 127.0.0.1:6443 </dev/null 2>/dev/null | openssl x509 -noout -fingerprint -sha256";
 /// The inspection commands of the platform's guide.
 const INSPECT_COMMANDS: [&str; 4] = [
     "kubectl get job -n cpaas-system etcd-sync-bootstrap",
@@ -69,7 +72,16 @@ async fn install_with_ca_key_on_nodes(sites: &Sites) -> Result<LiveCluster> {
     // The account has only the permissions in charts/primary-account.yaml.
     let token = create_primary_account(&pair.primary).await?;
     // Pass the token as a chart value.
-    let values = with_token(sites.primary.vip.address(), &token);
+    let mut values = with_token(sites.primary.vip.address(), &token);
+    let refusal = format!("{:#}", standby.install(&helm, &values, &[]).await.err().context("there is no CA")?);
+    let advice = refusal.lines().find_map(|line| line.find("openssl s_client").map(|at| &line[at..]));
+    ensure!(advice == Some(FINGERPRINT_COMMAND) && refusal.contains("the token was not sent"), "{refusal}");
+    let confirmed = fingerprint(&standby, &pair.primary).await?;
+    ensure!(refusal.contains(&confirmed), "{confirmed}: {refusal}");
+    standby.uninstall(&helm).await?;
+    standby.await_objects("secrets", &[]).await.context("a failed installation")?;
+
+    values["active_cluster_fingerprint"] = json!(confirmed);
     let (failed, refused) = tokio::join!(standby.install(&helm, &values, &[]), simulate_image_pull_failure(sites));
     refused?;
     let failed = format!("{:#}", failed.err().context("there is no image")?);
@@ -82,14 +94,13 @@ async fn install_with_ca_key_on_nodes(sites: &Sites) -> Result<LiveCluster> {
     }
     standby.uninstall(&helm).await?;
 
-    let _primary = LiveCluster::start_without_workloads(&pair.primary, &sites.primary).await?;
-    let delete_secrets =
-        format!("kubectl -n {NAMESPACE} delete secret --ignore-not-found {SECRET} remote-etcd-ca remote-etcd-client");
-    standby.run_script(&delete_secrets).await?;
+    let primary = LiveCluster::start_without_workloads(&pair.primary, &sites.primary).await?;
     readme::install_chart(sites).await.with_context(|| standby.logs(""))?;
     readme::install_on_both_clusters(sites).await.with_context(|| standby.logs(""))?;
     standby.uninstall(&helm).await?;
-    standby.run_script(&delete_secrets).await?;
+    for cluster in [&primary, &standby] {
+        cluster.await_objects("secrets", &[]).await.context("the Secrets of the scripts and of the Job")?;
+    }
 
     pair.primary.api().create(&config_map(APPS, "added", &[])).await?;
     standby.install(&helm, &values, &[]).await?;
@@ -112,14 +123,14 @@ async fn install_with_ca_key_on_nodes(sites: &Sites) -> Result<LiveCluster> {
             "{name} has the CA's key"
         );
     }
-    // The first connection stored the API server's CA, so later connections verify it.
+    // The Job stored the API server's CA, so later connections verify it.
     let authority = fs::read(pair.primary.authority_file())?;
     ensure!(decoded(&read_secret(sites, SECRET).await?, "ca.crt")? == authority, "another CA was taken");
     check_renewal(sites, &standby).await?;
     Ok(standby)
 }
 
-/// An upgrade keeps working credentials, and succeeds while the primary is down.
+/// An upgrade keeps working credentials, needs no fingerprint beside a stored CA, and succeeds while the primary is down.
 async fn upgrade_keeps_credentials(sites: &mut Sites, standby: &LiveCluster) -> Result<()> {
     let (helm, pair) = (Helm::new()?, &sites.pair);
     let token = create_primary_account(&pair.primary).await?;
@@ -140,7 +151,8 @@ async fn upgrade_keeps_credentials(sites: &mut Sites, standby: &LiveCluster) -> 
         futures_util::future::try_join_all(names.map(|name| read_secret(sites, name))).await
     };
     let before = all().await?;
-    let other = with_token(sites.standby.vip.address(), &create_primary_account(&pair.standby).await?);
+    let mut other = with_token(sites.standby.vip.address(), &create_primary_account(&pair.standby).await?);
+    other["active_cluster_fingerprint"] = json!(fingerprint(standby, &pair.standby).await?);
     let refused = format!("{:#}", standby.upgrade(&helm, &other).await.err().context("that is another primary")?);
     ensure!(refused.contains("these values point to another cluster"), "{refused}");
     ensure!(all().await? == before, "the Secrets were replaced");
@@ -199,7 +211,41 @@ async fn install_with_ca_key_in_secret(sites: &Sites) -> Result<()> {
     standby.install(&helm, &values(sites), &[]).await?;
     let log = standby.run_script(INSPECT_COMMANDS[1]).await?;
     ensure!(log.contains("in the primary's Secret cpaas-system/global-etcd") && !log.contains("fingerprint"), "{log}");
-    standby.await_consistent().await
+    standby.await_consistent().await?;
+    credentials_last_while_a_deployment_needs_them(sites, &standby).await
+}
+
+async fn credentials_last_while_a_deployment_needs_them(sites: &Sites, standby: &LiveCluster) -> Result<()> {
+    let (helm, api) = (Helm::new()?, sites.pair.standby.api());
+    // Like the catalog, this Deployment outlives the synchronizer.
+    let sources = ["remote-etcd-ca", "remote-etcd-client"].map(|name| json!({"secret": {"name": name}}));
+    let pod = json!({
+        "containers": [{"name": "main", "image": "example.test/reader"}],
+        "volumes": [{"name": "files", "projected": {"sources": sources}}],
+    });
+    let labels = json!({"app": "reader"});
+    let template = json!({"metadata": {"labels": labels}, "spec": pod});
+    let reader = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "reader", "namespace": NAMESPACE},
+        "spec": {"replicas": 0, "selector": {"matchLabels": labels}, "template": template},
+    });
+    api.create(&reader).await?;
+    // Release 0.7.0 stored the value active_cluster_token in a hook with this label.
+    let metadata = json!({"name": "hook", "namespace": NAMESPACE, "labels": {"app.kubernetes.io/component": "etcd-sync-bootstrap"}});
+    api.create(&json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata})).await?;
+    standby.uninstall(&helm).await?;
+    standby.await_objects("secrets", &["secret/remote-etcd-ca", "secret/remote-etcd-client"]).await?;
+    ensure!(read_secret(sites, "remote-etcd-client").await?["metadata"]["ownerReferences"][0]["name"] == "reader");
+
+    // A new installation must not lose them with that Deployment. Its token is a value, beside the user's CA.
+    secret(&sites.pair, SECRET, &[("ca.crt", fs::read(sites.pair.primary.authority_file())?)]).await?;
+    let token = create_primary_account(&sites.pair.primary).await?;
+    standby.install(&helm, &with_token(sites.primary.vip.address(), &token), &[]).await?;
+    let metadata = read_secret(sites, "remote-etcd-client").await?["metadata"].take();
+    ensure!(metadata["ownerReferences"].is_null(), "{metadata}");
+    standby.uninstall(&helm).await?;
+    api.delete(&path(&reader)?).await?;
+    standby.await_objects("secrets", &[]).await
 }
 
 /// The setup matches the platform: an administrator's token, a cluster created by Cluster API, and cert-manager.
@@ -221,23 +267,26 @@ async fn install_with_cert_manager(sites: &Sites) -> Result<()> {
     let token = create_primary_account(&pair.primary).await?;
     grant_cluster_admin(sites).await?;
     secret(pair, SECRET, &[("token", token.into_bytes())]).await?;
+    let mut values = values(sites);
+    values["active_cluster_fingerprint"] = json!([fingerprint(&standby, &pair.primary).await?]);
+    let own_secret = format!("secret/{SECRET}");
 
     // cert-manager's CRDs exist, but it is not running. The Job signs the certificate itself, and does not store the
     // CA's key.
-    standby.install(&helm, &values(sites), &[]).await?;
+    standby.install(&helm, &values, &[]).await?;
     let authority = read_secret(sites, "remote-etcd-ca").await?;
     ensure!(authority["data"].as_object().is_some_and(|data| data.keys().eq(["ca.crt"])), "the CA's key is there");
     let leftovers = standby.run_script("kubectl get issuers,certificates -n cpaas-system").await?;
     ensure!(leftovers.contains("No resources found"), "{leftovers}");
     standby.await_consistent().await?;
     standby.uninstall(&helm).await?;
-    standby.run_script("kubectl delete secret -n cpaas-system remote-etcd-ca remote-etcd-client").await?;
+    standby.await_objects("secrets", &[&own_secret]).await?;
 
     let log = tempfile::NamedTempFile::new()?;
     let mut command = std::process::Command::new(folder.join("cert-manager"));
     command.arg(pair.standby.kubeconfig_file()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log.reopen()?);
     let _issuer = Process::spawn("cert-manager", command)?;
-    let installed = standby.install(&helm, &values(sites), &[]).await;
+    let installed = standby.install(&helm, &values, &[]).await;
     installed.with_context(|| fs::read_to_string(log.path()).unwrap_or_default())?;
     for line in INSPECT_COMMANDS.into_iter().chain(CERT_MANAGER_COMMANDS) {
         standby.run_script(line).await.context(line)?;
@@ -250,7 +299,14 @@ async fn install_with_cert_manager(sites: &Sites) -> Result<()> {
         kubectl -n cpaas-system wait --for=condition=Complete job/renew --timeout=60s";
     standby.run_script(renew).await?;
     ensure!(read_secret(sites, "remote-etcd-client").await?["data"] == client["data"], "it was renewed by two");
-    Ok(())
+    standby.uninstall(&helm).await?;
+    standby.await_objects("secrets,issuers,certificates", &[&own_secret]).await
+}
+
+/// Follows the refusal's advice, as on a control plane node of `plane`.
+async fn fingerprint(shell: &LiveCluster, plane: &ControlPlane) -> Result<String> {
+    let printed = shell.run_script(&FINGERPRINT_COMMAND.replace("127.0.0.1:6443", &plane.address())).await?;
+    Ok(printed.trim().split_once('=').with_context(|| printed.clone())?.1.to_owned())
 }
 
 /// Creates Cluster API's Secrets on the primary, with its own etcd CA and that of another cluster.

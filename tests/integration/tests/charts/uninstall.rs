@@ -50,6 +50,8 @@ async fn uninstall_with_waiting_volume(sites: &Sites, helm: &Helm) -> Result<()>
     ensure!(output_text(&job).contains("the primary is up: its etcd accepts"), "{}", output_text(&job));
     standby.need(&format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments/etcd-sync")).await?;
     ensure!(role(pair).await? == "standby" && standby.get(VOLUME).await?.is_none());
+    let credential = standby.need(&format!("/api/v1/namespaces/{NAMESPACE}/secrets/etcd-sync-standby-etcd")).await?;
+    ensure!(credential["metadata"]["ownerReferences"].is_null(), "{}", credential["metadata"]);
 
     follow_rollback_advice(sites, helm, &output_text(&job)).await?;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_core::link::state::Phase;
-use etcd_sync_harness::compare::await_until;
+use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::Api;
@@ -92,9 +92,11 @@ async fn install_upgrade_and_uninstall(sites: &Sites, helm: &Helm) -> Result<()>
     );
     ensure!(role(pair).await? == "standby", "{}", role(pair).await?);
     pair.standby.api().need(&last).await?;
-    for name in ["etcd-sync-standby-etcd", "etcd-sync-encryption", "remote-etcd-client"] {
-        pair.standby.api().need(&format!("/api/v1/namespaces/{NAMESPACE}/secrets/{name}")).await?;
+    let secret = async |name| pair.standby.api().get(&format!("/api/v1/namespaces/{NAMESPACE}/secrets/{name}")).await;
+    for name in ["etcd-sync-standby-etcd", "etcd-sync-encryption"] {
+        await_true(&format!("{name} is deleted"), WAIT_TIMEOUT, || async { Ok(secret(name).await?.is_none()) }).await?;
     }
+    ensure!(secret("remote-etcd-client").await?.is_some(), "the user's own Secret was deleted");
     Ok(())
 }
 

@@ -4,21 +4,17 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail};
-use aws_lc_rs::digest::{SHA256, digest};
 use common_kube::Cluster;
 use common_runtime::pem;
 use etcd_sync_config::Config;
 use etcd_sync_core::distribution::Distribution;
 use futures_util::future::join_all;
 use rcgen::KeyPair;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use zeroize::Zeroizing;
 
 use super::once::{PodOutcome, run_once};
 use super::{Identity, NewCredentials, connection, sign};
 use crate::commands::bootstrap::manifests::{PodSettings, SIGNER, SIGNER_NAMESPACE, signer_pod};
-use crate::commands::bootstrap::print_warning;
 use crate::commands::bootstrap::secrets::{self, TlsPair};
 use crate::output::print;
 
@@ -119,22 +115,4 @@ fn parse_identity(log: &str, key: &KeyPair) -> Result<Identity> {
     let (cert, ca) =
         log.split_once(end).filter(|(_, ca)| ca.contains(end)).context("the pod printed no certificates")?;
     Ok(Identity { cert: format!("{cert}{end}"), ca: ca.to_owned(), key: Zeroizing::new(key.serialize_pem()) })
-}
-
-/// Prints the fingerprint of the CA that was trusted on first use.
-pub fn print_api_server_ca(found: &[u8], distribution: Distribution) -> Result<()> {
-    let der =
-        CertificateDer::from_pem_slice(found).ok().context("the primary's API server returned no CA certificate")?;
-    let hash: Vec<String> = digest(&SHA256, &der).as_ref().iter().map(|byte| format!("{byte:02X}")).collect();
-    print_warning(&format!(
-        "no CA is configured for the primary's API server, so this first connection sent the token and trusted \
-         the CA that the server returned. Its SHA-256 fingerprint is\n  \
-         {}\n\
-         Compare it with the output of `openssl x509 -noout -fingerprint -sha256 -in {}` on \
-         the primary. If they differ, revoke the token.\n",
-        hash.join(":"),
-        distribution.data().api_server_ca
-    ));
-
-    Ok(())
 }

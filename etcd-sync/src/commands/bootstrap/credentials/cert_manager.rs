@@ -1,8 +1,8 @@
-//! Creates and deletes cert-manager objects.
+//! Creates, lists and deletes cert-manager objects.
 
 use common_kube::{Cluster, Error};
 use kube::Api;
-use kube::api::{DeleteParams, DynamicObject, PostParams};
+use kube::api::{DeleteParams, DynamicObject, ListParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::Value;
 
@@ -32,13 +32,27 @@ pub async fn delete(cluster: &Cluster, object: &Value) -> Result<(), Error> {
     cluster.request(&format!("delete the {named}"), api.delete(&name, &DeleteParams::default())).await.map(drop)
 }
 
+/// Lists the Issuers or Certificates that have the label of etcd-sync. A cluster without cert-manager has none.
+pub async fn list(cluster: &Cluster, namespace: &str, kind: &str) -> Result<Vec<DynamicObject>, Error> {
+    let api = Api::<DynamicObject>::namespaced_with(cluster.client(), namespace, &resource(kind));
+    let params = ListParams::default().labels("app.kubernetes.io/name=etcd-sync");
+    match cluster.request(&format!("list the {kind}s"), api.list(&params)).await {
+        Err(error) if error.status() == Some(404) => Ok(Vec::new()),
+        listed => listed.map(|list| list.items),
+    }
+}
+
+pub fn resource(kind: &str) -> ApiResource {
+    ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, VERSION, kind))
+}
+
 /// Returns the object's API client, the parsed object and its display name.
 fn resolve(cluster: &Cluster, object: &Value) -> (Api<DynamicObject>, DynamicObject, String) {
     let object: DynamicObject = serde_json::from_value(object.clone()).expect("it is an object");
     let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
     let (namespace, name) =
         [&object.metadata.namespace, &object.metadata.name].map(|text| text.clone().unwrap_or_default()).into();
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, VERSION, &kind));
+    let resource = resource(&kind);
     let api = Api::namespaced_with(cluster.client(), &namespace, &resource);
     (api, object, format!("{kind} {namespace}/{name}"))
 }

@@ -1,8 +1,9 @@
 //! Creates the Secrets with the CA and a client certificate for the primary's etcd, using a token for its API server.
 //! Secrets that users created are used unchanged.
 
+mod api_server_ca;
 mod authority;
-mod cert_manager;
+pub(super) mod cert_manager;
 mod issued;
 mod once;
 pub mod sign;
@@ -22,7 +23,7 @@ use rcgen::KeyPair;
 use zeroize::Zeroizing;
 
 use self::cert_manager::is_served;
-use super::manifests::{CredentialsError, SIGNER_NAMESPACE, SecretNames, needs_renewal};
+use super::manifests::{CredentialsError, SecretNames, needs_renewal};
 use super::plan::Link;
 use super::secrets::{self, StoredSecret, TlsPair, WriteOutcome};
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_etcd};
@@ -57,7 +58,7 @@ struct NewCredentials {
 pub struct PendingCredentials {
     /// Its CA is kept only if cert-manager may use it.
     etcd: Option<NewCredentials>,
-    /// The CA of the primary's API server, if it was trusted on first use.
+    /// The CA of the primary's API server, if it was fetched with a fingerprint.
     api_server_ca: Option<Vec<u8>>,
 }
 
@@ -80,6 +81,12 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
     if let (Some(ca_secret), Some(client_secret)) = (&ca_secret, &client_secret) {
         let is_accepted = async || authority::accepts(config, &Identity::of(ca_secret, client_secret), "there").await;
         if !client_secret.is_managed || !is_due && is_accepted().await {
+            // The preflight and the pods use the API server too, but can do without it.
+            if !options.active_cluster_fingerprint.is_empty()
+                && let Err(error) = verify_api_server(config, options, &mut pending).await
+            {
+                print_warning(&format!("{error:#}\n"));
+            }
             return Ok(pending);
         }
     }
@@ -100,8 +107,7 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
             print_warning(&format!(
                 "the Secret {namespace}/{client} may need renewal, but could not be renewed: {error:#}\n"
             ));
-            // Nothing shows that a fetched CA is the primary's.
-            return Ok(PendingCredentials::default());
+            return Ok(pending);
         }
     };
     if let Some(link) = link.filter(|link| link.is_receiving(now_ms())) {
@@ -180,6 +186,22 @@ async fn create_credentials(
     {
         return Ok(NewCredentials { identity: authority::sign_with_ca(&given, &key)?, authority: Some(given) });
     }
+    verify_api_server(config, options, pending).await?;
+    let primary = config.api_servers.primary_cluster().await?.context("no API server is configured for the primary")?;
+    if let Some(created) = authority::sign_with_cluster_api(config, &primary, &key).await? {
+        return Ok(created);
+    }
+    let image = options.primary_image.as_deref().context("--primary-image is missing")?;
+    let settings = options.primary_pod.clone().unwrap_or_default();
+    Ok(NewCredentials { identity: authority::sign_on_node(&primary, image, &settings, &key).await?, authority: None })
+}
+
+/// Ensures that `config` has a token for the primary's API server, and a CA that verifies that server.
+async fn verify_api_server(
+    config: &mut Config,
+    options: &BootstrapArgs,
+    pending: &mut PendingCredentials,
+) -> Result<()> {
     let Some(server) = &mut config.api_servers.primary else {
         bail!(
             "the address of the primary's API server is not set (--active-cluster-vip, or active_cluster_vip in the \
@@ -188,28 +210,17 @@ async fn create_credentials(
     };
     if !server.token_file.as_ref().is_some_and(|file| file.exists()) {
         let secret = options.active_cluster_token_secret.as_deref().unwrap_or("etcd-sync-active-cluster-token");
-        let namespace = &names.namespace;
+        let namespace = options.namespace.as_deref().unwrap_or_default();
         bail!(
             "there is no token for the primary's API server; create its Secret with `kubectl -n {namespace} create \
-             secret generic {secret} --from-literal=token=TOKEN`"
+             secret generic {secret} --from-literal=token=TOKEN --from-file=ca.crt`"
         );
     }
-    let fetched_ca = common_kube::fetch_ca_certificates("primary", server, SIGNER_NAMESPACE).await?;
-    if let Some(found) = &fetched_ca {
+    pending.api_server_ca = api_server_ca::fetch(server, &options.active_cluster_fingerprint).await?;
+    if let Some(found) = &pending.api_server_ca {
         server.cacert = Some(write_temp_file("api-server-ca.crt", found)?);
     }
-    let primary = config.api_servers.primary_cluster().await?.context("no API server is configured for the primary")?;
-    if let Some(found) = fetched_ca {
-        // The fingerprint matters most if the server then fails.
-        authority::print_api_server_ca(&found, authority::distribution(&primary).await.unwrap_or_default())?;
-        pending.api_server_ca = Some(found);
-    }
-    if let Some(created) = authority::sign_with_cluster_api(config, &primary, &key).await? {
-        return Ok(created);
-    }
-    let image = options.primary_image.as_deref().context("--primary-image is missing")?;
-    let settings = options.primary_pod.clone().unwrap_or_default();
-    Ok(NewCredentials { identity: authority::sign_on_node(&primary, image, &settings, &key).await?, authority: None })
+    Ok(())
 }
 
 /// The connection to the primary's etcd, with these credentials instead of the configured files.

@@ -10,21 +10,13 @@ use crate::commands::bootstrap::flags::BootstrapArgs;
 use crate::commands::bootstrap::secrets;
 use crate::output::print;
 
-/// The address that `ca.crt` belongs to. For another address, the chart lets the hook fetch the CA again.
-const ADDRESS_ANNOTATION: &str = "etcd-sync/active-cluster-vip";
-
-/// Stores a token that was given as a chart value, and a CA that was trusted on first use. It never removes a CA.
+/// Stores a token that was given as a chart value, and a fetched CA. It never removes a CA.
 pub async fn store(config: &Config, options: &BootstrapArgs, fetched_ca: Option<Vec<u8>>) -> Result<()> {
     let (Some(secret), Some(namespace)) = (&options.active_cluster_token_secret, &options.namespace) else {
         return Ok(());
     };
-    let mut files = BTreeMap::new();
-    let mut annotations = BTreeMap::new();
-    if let Some(ca) = fetched_ca {
-        files.insert("ca.crt".to_owned(), ca);
-        annotations.extend(options.store_token_of.clone().map(|address| (ADDRESS_ANNOTATION.to_owned(), address)));
-    }
-    if options.store_token_of.is_some() {
+    let mut files = BTreeMap::from_iter(fetched_ca.map(|ca| ("ca.crt".to_owned(), ca)));
+    if options.store_token {
         let file = config.api_servers.primary.as_ref().and_then(|server| server.token_file.as_ref());
         let file = file.context("--active-cluster-token-file is missing")?;
         let token = read_bytes(file, CONFIG_BYTES_MAX).with_context(|| format!("cannot read {}", file.display()))?;
@@ -36,7 +28,7 @@ pub async fn store(config: &Config, options: &BootstrapArgs, fetched_ca: Option<
     let keys = Vec::from_iter(files.keys().cloned()).join(" and ");
     let standby =
         config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
-    let written = secrets::merge(&standby, namespace, secret, files, annotations).await?;
+    let written = secrets::merge(&standby, namespace, secret, files).await?;
     print(&format!("Secret {namespace}/{secret}, {keys}: {written}\n"));
     Ok(())
 }

@@ -61,7 +61,7 @@ async fn steps(pair: &mut Pair) -> Result<()> {
     replicating.await.with_context(|| daemon.tail())
 }
 
-/// As in the chart, the Job has only a token. It gets the CAs from the API server, and then checks etcd.
+/// As in the chart, the Job has only a token and a fingerprint. It gets the CAs from the API server, and then checks etcd.
 async fn bootstrap_fetches_its_credentials(pair: &Pair) -> Result<()> {
     let certs = pair.kube.link.primary.certs().context("no TLS")?;
     let mut root_ca = config_map("kube-system", "kube-root-ca.crt", &[]);
@@ -73,8 +73,11 @@ async fn bootstrap_fetches_its_credentials(pair: &Pair) -> Result<()> {
     let (mut flags, fetched) =
         (pair.flags(), ["--primary-cacert", "--primary-cert", "--primary-key", "--active-cluster-cacert"]);
     flags.retain(|flag| !fetched.iter().any(|name| flag.starts_with(name)));
-    let output =
-        pair.command(&["bootstrap", "--primary-ca-secret=ca", "--primary-client-secret=client"], flags).await?;
+    let bootstrap = ["bootstrap", "--primary-ca-secret=ca", "--primary-client-secret=client"];
+    let refused = pair.command(&bootstrap, flags.clone()).await?;
+    let shown = refused.stderr.split_whitespace().find(|word| word.split(':').count() == 32);
+    flags.push(format!("--active-cluster-fingerprint={}", shown.with_context(|| format!("{refused:?}"))?));
+    let output = pair.command(&bootstrap, flags).await?;
     ensure!(output.code == Some(0) && output.contains_text("Found the CA of the primary's etcd"), "{output:?}");
     Ok(())
 }
