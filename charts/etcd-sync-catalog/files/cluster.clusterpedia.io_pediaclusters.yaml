@@ -67,7 +67,7 @@ spec:
                   description: URL of the API server, or the path of a child cluster in the hub's proxy.
                   type: string
                 caData:
-                  description: CA certificates of the API server (PEM). Without them, the server's certificate is not verified.
+                  description: CA certificates of the API server (PEM). The default is the system's CAs.
                   type: string
                   format: byte
                 tokenData:

@@ -34,9 +34,7 @@ spec:
     spec:
       apiserver: {{ quote .source.spec.apiEndpoint }}
       tokenData: {{ quote $secret.token }}
-      {{- if not .source.spec.insecureSkipTLSVerification }}
       caData: {{ or $secret.caBundle (fail "the member's Secret has no caBundle") | quote }}
-      {{- end }}
       syncResources:
         - {group: "", resources: [namespaces, nodes, pods, services, configmaps]}
         - {group: apps, resources: ["*"]}

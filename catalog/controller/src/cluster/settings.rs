@@ -114,8 +114,6 @@ pub async fn endpoint(secrets: &Secrets<'_>, gates: Gates, spec: &Spec) -> Resul
     if url.starts_with('/') {
         return Endpoint::through_hub(url, credentials).map_err(invalid);
     }
-    // Clusterpedia does not verify the server without a CA. The condition `Validated` warns about it.
-    credentials.insecure = credentials.ca.is_none();
     Endpoint::new(url, credentials).map_err(invalid)
 }
 

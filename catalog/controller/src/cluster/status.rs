@@ -26,13 +26,8 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 pub struct Validation {
     generation: Option<i64>,
-    result: Result<Server, InvalidCluster>,
-}
-
-#[derive(Clone, Debug)]
-struct Server {
-    url: String,
-    is_verified: bool,
+    /// The API server's URL.
+    result: Result<String, InvalidCluster>,
 }
 
 /// Writes the status of one PediaCluster when it changes.
@@ -47,11 +42,8 @@ type Condition = (&'static str, &'static str, String);
 
 impl Validation {
     pub fn new(generation: Option<i64>, result: &Result<Settings, InvalidCluster>) -> Validation {
-        let server = |settings: &Settings| Server {
-            url: settings.endpoint.url().to_owned(),
-            is_verified: settings.endpoint.is_verified(),
-        };
-        Validation { generation, result: result.as_ref().map(server).map_err(InvalidCluster::clone) }
+        let url = |settings: &Settings| settings.endpoint.url().to_owned();
+        Validation { generation, result: result.as_ref().map(url).map_err(InvalidCluster::clone) }
     }
 }
 
@@ -135,7 +127,7 @@ fn render(validation: &Validation, state: &State, previous: &Value, now: &str) -
         })
     });
     json!({
-        "apiserver": validation.result.as_ref().map_or("", |server| &server.url),
+        "apiserver": validation.result.as_deref().unwrap_or_default(),
         "version": state.version.as_deref().or(previous["version"].as_str()).unwrap_or(""),
         "conditions": conditions.collect::<Vec<_>>(),
         "syncResources": resources(state, &previous["syncResources"], now),
@@ -146,9 +138,6 @@ fn validated_condition(validation: &Validation, state: &State) -> Condition {
     match (&validation.result, &state.health) {
         (Err(refusal), _) => ("False", refusal.reason, refusal.message.clone()),
         (_, Health::Rejected(problem)) => ("False", "InvalidConfig", problem.clone()),
-        (Ok(Server { is_verified: false, .. }), _) => {
-            ("True", "Validated", "the API server's certificate is not verified. Add its CA to the spec".to_owned())
-        }
         _ => ("True", "Validated", String::new()),
     }
 }
@@ -220,7 +209,7 @@ mod tests {
     use super::*;
 
     fn valid() -> Validation {
-        Validation { generation: Some(3), result: Ok(Server { url: "https://a".into(), is_verified: true }) }
+        Validation { generation: Some(3), result: Ok("https://a".into()) }
     }
 
     fn column(status: &Value, key: &str) -> Vec<String> {

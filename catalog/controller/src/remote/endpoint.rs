@@ -29,8 +29,8 @@ pub struct Endpoint {
 /// Inline credentials and TLS settings. Certificates and keys are PEM.
 #[derive(Clone, Default, PartialEq)]
 pub struct Credentials {
+    /// The CAs that verify the server. `None` selects the system's.
     pub ca: Option<Vec<u8>>,
-    pub insecure: bool,
     pub server_name: Option<String>,
     pub token: Option<Vec<u8>>,
     pub cert: Option<Vec<u8>>,
@@ -94,16 +94,8 @@ impl Endpoint {
         self.socket.is_some()
     }
 
-    /// Whether the server's certificate is verified.
-    pub fn is_verified(&self) -> bool {
-        !self.credentials.insecure
-    }
-
     /// The server as the target of forwarded requests, without the credentials.
     pub fn target(&self) -> Result<Target, EndpointError> {
-        if !self.is_verified() {
-            return Err(EndpointError::UnverifiedTarget);
-        }
         let target = Target::parse(&self.url)
             .and_then(|target| target.with_server_name(self.credentials.server_name.as_deref()));
         let mut target = target.ok_or(EndpointError::InvalidTarget)?;
@@ -117,7 +109,7 @@ impl Endpoint {
     }
 
     fn config(&self) -> Result<kube::Config, EndpointError> {
-        let Credentials { ca, insecure, server_name, token, cert, key, username, password, impersonation } =
+        let Credentials { ca, server_name, token, cert, key, username, password, impersonation } =
             self.credentials.clone();
         let authorities = |ca: Vec<u8>| match pem::text(&ca).and_then(|text| pem::certificates(&text)) {
             Ok(found) => Ok(found.iter().map(|certificate| certificate.to_vec()).collect()),
@@ -133,7 +125,6 @@ impl Endpoint {
         }
         let mut config = kube::Config::new(self.url.parse().map_err(|_| EndpointError::InvalidUrl)?);
         config.root_cert = ca.map(authorities).transpose()?;
-        config.accept_invalid_certs = insecure;
         config.tls_server_name = server_name;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         config.disable_compression = true;

@@ -29,8 +29,6 @@ pub enum EndpointError {
     HubNeedsToken,
     #[error("the token has control characters. Check its base64 encoding")]
     InvalidHubToken,
-    #[error("credentials are forwarded only to a verified server; give the PediaCluster a CA")]
-    UnverifiedTarget,
     #[error("the PediaCluster's URL or TLS server name is invalid")]
     InvalidTarget,
 }

@@ -9,7 +9,7 @@ pub enum Error {
     #[error("{0}")]
     Unreachable(String),
     /// The TLS handshake failed because of a certificate.
-    #[error("{0}. Check the CA and the client certificate")]
+    #[error("{0}")]
     Certificate(String),
     /// The server answered with another status than 200.
     #[error("the API server answered with status {0}{hint}", hint = hint(*.0))]
@@ -24,7 +24,16 @@ impl Error {
         let text = common_text::causes(error);
         let text = text.trim_start_matches("ServiceError: ").chars().filter(|c| !c.is_control()).take(300);
         let text: String = text.collect();
-        if tls_error::is_certificate_refused(error) { Error::Certificate(text) } else { Error::Unreachable(text) }
+        if tls_error::is_server_certificate_refused(error) {
+            Error::Certificate(format!(
+                "{text}. Put the API server's CA into spec.caData or the kubeconfig, and use an address that its \
+                 certificate names"
+            ))
+        } else if tls_error::is_certificate_refused(error) {
+            Error::Certificate(format!("{text}. Check the client certificate"))
+        } else {
+            Error::Unreachable(text)
+        }
     }
 
     /// The error for a response that is not the expected JSON.

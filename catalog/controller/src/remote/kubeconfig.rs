@@ -44,7 +44,6 @@ pub fn parse(bytes: &[u8]) -> Result<Endpoint, String> {
     let impersonation = Option::<Impersonation>::deserialize(user);
     let credentials = Credentials {
         ca: data(cluster, "certificate-authority-data")?,
-        insecure: cluster["insecure-skip-tls-verify"] == true,
         server_name: text(cluster, "tls-server-name")?,
         token: text(user, "token")?.map(String::into_bytes),
         cert: data(user, "client-certificate-data")?,
@@ -53,8 +52,10 @@ pub fn parse(bytes: &[u8]) -> Result<Endpoint, String> {
         password: text(user, "password")?,
         impersonation: impersonation.map_err(|_| "the kubeconfig's user is malformed")?.unwrap_or_default(),
     };
-    if credentials.insecure && credentials.ca.is_some() {
-        return Err("the kubeconfig has both a CA and insecure-skip-tls-verify. Remove one of them".to_owned());
+    if cluster["insecure-skip-tls-verify"] == true {
+        let problem = "the kubeconfig sets insecure-skip-tls-verify, but credentials go only to a verified server. \
+                       Replace it with certificate-authority-data";
+        return Err(problem.to_owned());
     }
     let server = text(cluster, "server")?.ok_or("the kubeconfig's cluster has no server")?;
     Endpoint::new(&server, credentials).map_err(|error| error.to_string())
@@ -124,7 +125,13 @@ mod tests {
         let endpoint = parse(text.replace('\n', "\r\n").as_bytes()).unwrap();
         assert_eq!(endpoint.url(), "https://a.example");
         assert_eq!(endpoint.credentials.token.as_deref(), Some(&b"s3cr3t"[..]));
-        assert!(endpoint.is_verified() && endpoint.credentials.server_name.as_deref() == Some("b"));
+        assert_eq!(endpoint.credentials.server_name.as_deref(), Some("b"));
+    }
+
+    #[test]
+    fn kubeconfig_that_skips_verification_is_rejected() {
+        assert!(error(&kubeconfig("insecure-skip-tls-verify: true", "")).contains("certificate-authority-data"));
+        assert!(parse(kubeconfig("insecure-skip-tls-verify: false", "").as_bytes()).is_ok());
     }
 
     #[test]

@@ -15,6 +15,8 @@ pub const PRIVATE_TEXT: &str = "private-response-text";
 
 pub struct FaultyServer {
     port: u16,
+    /// The self-signed certificate, as PEM.
+    pub certificate: String,
     requests: Arc<Requests>,
     _task: JoinSet<()>,
 }
@@ -22,6 +24,7 @@ pub struct FaultyServer {
 /// The numbers of some requests.
 #[derive(Default)]
 struct Requests {
+    all: AtomicUsize,
     redirected: AtomicUsize,
     first_pages: AtomicUsize,
     second_pages: AtomicUsize,
@@ -29,7 +32,7 @@ struct Requests {
 
 impl FaultyServer {
     pub async fn start() -> Result<FaultyServer> {
-        let (listener, tls, _) = crate::tls::listen("localhost").await?;
+        let (listener, tls, certificate) = crate::tls::listen("127.0.0.1").await?;
         let (port, requests, mut task) = (listener.local_addr()?.port(), Arc::<Requests>::default(), JoinSet::new());
         let counter = requests.clone();
         task.spawn(async move {
@@ -38,11 +41,16 @@ impl FaultyServer {
                 connections.spawn(serve(tls.clone(), stream, counter.clone()));
             }
         });
-        Ok(FaultyServer { port, requests, _task: task })
+        Ok(FaultyServer { port, certificate, requests, _task: task })
     }
 
     pub fn url(&self, fault: &str) -> String {
         format!("https://127.0.0.1:{}/{fault}", self.port)
+    }
+
+    /// The number of requests of any kind.
+    pub fn requests(&self) -> usize {
+        self.requests.all.load(Ordering::SeqCst)
     }
 
     /// The number of requests that followed a redirect.
@@ -63,6 +71,7 @@ async fn serve(tls: TlsAcceptor, stream: TcpStream, requests: Arc<Requests>) -> 
     let target = head.split(' ').nth(1).unwrap_or_default();
     let (fault, path) = target.trim_start_matches('/').split_once('/').unwrap_or_default();
     let count = |counter: &AtomicUsize| counter.fetch_add(1, Ordering::SeqCst);
+    count(&requests.all);
     let is_list =
         path.starts_with("api/v1/configmaps") && !path.contains("watch=true") && !path.contains("includeObject");
     let fault = match fault {

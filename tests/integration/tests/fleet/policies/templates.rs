@@ -53,14 +53,11 @@ fn shipped_import_policies_render_the_same_as_with_go_text_template() -> Result<
         let status = json!({"useSocket": has_socket, "apiserverURL": "https://a\"\nb: c", "caCertificate": "Y2E="});
         json!({"metadata": {"namespace": "a", "name": "b"}, "spec": {"clusterId": "c"}, "status": status})
     };
-    let mut insecure = samples::karmada("a", URL, "Pull", "True");
-    insecure["spec"]["insecureSkipTLSVerification"] = json!(true);
     let keys = ["value", "token", "caBundle", "ca.crt", "apiserver-advertise-url"];
     let secret = samples::secret("default", "login", &keys.map(|key| (key, URL)));
     for (policy, source) in [
         (load_shipped_policy("cluster_api")?, samples::cluster_api("v1beta2", "a", "True")),
         (load_shipped_policy("karmada")?, samples::karmada("a", URL, "Push", "True")),
-        (load_shipped_policy("karmada")?, insecure),
         (load_shipped_policy("vcluster")?, samples::vcluster("a", "config")),
         (load_shipped_policy("clusternet")?, child(true)),
         (load_shipped_policy("clusternet")?, child(false)),

@@ -137,9 +137,14 @@ async fn wrong_credentials_are_reported(site: &Site, token: &str) -> Result<()> 
 
 async fn faulty_servers_affect_only_their_feed(site: &Site, catalog: &Catalog) -> Result<()> {
     let server = FaultyServer::start().await?;
+    let without_ca = json!({"apiserver": server.url("unverified"), "caData": null});
+    site.add_cluster("unverified", with(site.spec("any", &["configmaps"])?, &without_ca)).await?;
+    site.await_condition("unverified", "Validated", "InvalidConfig", "CA into spec.caData").await?;
+    assert_eq!(server.requests(), 0, "an unverified server must not get the token");
+
     let add = async |fault: &str| {
-        let spec = with(site.spec("any", &["configmaps"])?, &json!({"apiserver": server.url(fault), "caData": null}));
-        site.add_cluster(fault, spec).await
+        let changes = json!({"apiserver": server.url(fault), "caData": encode(&server.certificate)});
+        site.add_cluster(fault, with(site.spec("any", &["configmaps"])?, &changes)).await
     };
     let cases = [
         ("redirects", "ClusterHealthy", "Unhealthy", "Redirects are not followed"),
@@ -148,7 +153,7 @@ async fn faulty_servers_affect_only_their_feed(site: &Site, catalog: &Catalog) -
         ("endless-list", "SynchroRunning", "Shutdown", "the limit is 1000"),
         ("endless-object", "SynchroRunning", "Running", "cannot read configmaps"),
         ("compresses", "SynchroRunning", "Running", "cannot read configmaps"),
-        ("odd-objects", "Validated", "Validated", "certificate is not verified"),
+        ("odd-objects", "Validated", "Validated", ""),
         ("hangs", "ClusterHealthy", "NotReachable", "did not answer"),
     ];
     for (fault, ..) in cases {

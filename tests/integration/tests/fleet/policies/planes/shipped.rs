@@ -146,10 +146,11 @@ async fn clusternet(f: &Fixture, agent: &Program) -> Result<String> {
     assert_eq!(f.cluster("edge").await?["status"]["apiserver"], socket);
 
     // The catalog must not send its own credentials to an absolute URL, or to a local path outside the hub's proxy.
+    let ca = encode(&std::fs::read_to_string(f.site.plane.authority_file())?);
     for (server, condition) in
         [(f.site.url() + &socket, "=False…403"), (socket + "/../../../../../..", "must be a URL")]
     {
-        let spec = json!({"apiserver": server, "tokenData": encode(&f.token), "syncResources": []});
+        let spec = json!({"apiserver": server, "caData": ca, "tokenData": encode(&f.token), "syncResources": []});
         let (version, metadata) = ("cluster.clusterpedia.io/v1alpha2", json!({"name": "other"}));
         f.put(&json!({"apiVersion": version, "kind": "PediaCluster", "metadata": metadata, "spec": spec})).await?;
         f.await_condition(CLUSTERS, "other", condition).await?;

@@ -114,7 +114,7 @@ async fn reading_a_pod_log_needs_the_local_permission(fixture: &Fixture, direct:
         ("auditor", "edge", "log", 200, POD_LOG),
         ("auditor", "edge", "log/../../../secrets", 400, "a proxied path"),
         ("auditor", "edge", "exec", 403, "cannot create"),
-        ("auditor", "unverified", "log", 503, "give the PediaCluster a CA"),
+        ("auditor", "unverified", "log", 502, "TLS error"),
         ("auditor", "edge", "attach", 403, "pods/attach"),
         ("auditor", "edge", "portforward", 403, "pods/portforward"),
         ("member", "edge", "proxy", 404, "could not find"),
