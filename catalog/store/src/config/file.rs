@@ -90,6 +90,11 @@ pub(super) fn read(path: &Path) -> Result<Config, String> {
         // Log only the start of the key, because a mistyped line such as `password:abc: d` puts the password into the
         // key.
         let name: String = key.chars().take_while(char::is_ascii_alphanumeric).take(40).collect();
+        if name.to_ascii_lowercase().starts_with("ssl") {
+            return Err(format!(
+                "the key {name} is unknown: write sslMode, sslRootCertFile, sslCertFile or sslKeyFile, or put it below params"
+            ));
+        }
         tracing::warn!(key = name, "ignoring an unknown key of the storage configuration");
     }
     Ok(yaml::parse(&text).map_err(describe)?.unwrap_or_default())

@@ -128,6 +128,7 @@ fn errors_say_what_is_wrong_without_quoting_a_password() {
         ("type: postgres\ndsn: require_auth=hunter2\n", "does not support this value of require_auth"),
         ("type: postgres\ndsn: gssencmode=require\n", "does not support this value of gssencmode"),
         ("type: postgres\ndsn: sslcertmode=require\n", "sslcertmode must be one of"),
+        ("type: postgres\ndatabase: c\nsslmode: verify-full\n", "write sslMode"),
         ("type: postgres\ndsn: sslrootcert=system sslmode=verify-ca\n", "needs sslmode=verify-full"),
         ("type: postgres\ndsn: target_session_attrs=primary\n", "use read-write for a primary"),
         ("type: postgres\ndsn: requirepeer=hunter2\n", "does not support this value of requirepeer"),

@@ -64,6 +64,13 @@ pub(crate) struct File {
     pub is_explicit: bool,
 }
 
+impl File {
+    /// Whether the user has named the file, or the default one exists.
+    pub fn is_in_use(&self) -> bool {
+        self.is_explicit || self.path.exists()
+    }
+}
+
 pub(super) fn server(config: &Config, environment: Environment<'_>) -> Result<Server, String> {
     let mut parameters = Parameters::collect(explicit_pairs(config)?, environment)?;
     let (connections_max, lifetime) = pool_limits(&config.conn_pool)?;

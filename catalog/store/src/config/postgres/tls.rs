@@ -48,7 +48,18 @@ impl Tls {
     pub(super) fn take(parameters: &mut Parameters) -> Result<Tls, String> {
         let roots = parameters.file("sslrootcert", ".postgresql/root.crt")?;
         let trusts_system = roots.as_ref().is_some_and(|file| file.path == Path::new("system"));
-        let default = if trusts_system { SslMode::VerifyFull } else { SslMode::Prefer };
+        let crl = parameters.file("sslcrl", ".postgresql/root.crl")?.filter(|file| file.is_explicit || !trusts_system);
+        let sends_certificate =
+            parameters.choice("sslcertmode", &[("allow", true), ("disable", false)])? != Some(false);
+        let certificate = parameters.file("sslcert", ".postgresql/postgresql.crt")?.filter(|_| sends_certificate);
+        let default = if trusts_system {
+            SslMode::VerifyFull
+        } else if [&roots, &crl, &certificate].into_iter().flatten().any(File::is_in_use) {
+            // With libpq's default, a server could avoid the verification by declining TLS.
+            SslMode::Require
+        } else {
+            SslMode::Prefer
+        };
         let mode = parameters.choice("sslmode", &MODES)?.unwrap_or(default);
         if trusts_system && mode != SslMode::VerifyFull {
             return Err(
@@ -60,8 +71,6 @@ impl Tls {
         if oldest > newest {
             return Err("ssl_max_protocol_version is below TLSv1.2 or ssl_min_protocol_version: raise it".to_owned());
         }
-        let sends_certificate =
-            parameters.choice("sslcertmode", &[("allow", true), ("disable", false)])? != Some(false);
         Ok(Tls {
             mode,
             sends_sni: parameters.take("sslsni").is_none_or(|value| value.starts_with('1')),
@@ -69,8 +78,8 @@ impl Tls {
             allows_1_3: newest == 3,
             trusts_system,
             roots,
-            crl: parameters.file("sslcrl", ".postgresql/root.crl")?.filter(|file| file.is_explicit || !trusts_system),
-            certificate: parameters.file("sslcert", ".postgresql/postgresql.crt")?.filter(|_| sends_certificate),
+            crl,
+            certificate,
             key: parameters.file("sslkey", ".postgresql/postgresql.key")?,
             key_password: parameters.take("sslpassword"),
         })

@@ -31,6 +31,14 @@ const WITHOUT_TLS: &[Case] = &[
     ("user=scram channel_binding=require", "!channel binding"),
 ];
 
+/// Without `sslmode`, psql would log in to a server that declines TLS.
+const FILES_REQUIRE_TLS: &[Case] = &[
+    ("sslrootcert=root.crt", "!does not support TLS"),
+    ("PGSSLROOTCERT=root.crt | postgres://", "!does not support TLS"),
+    ("HOME=home | postgres://", "!does not support TLS"),
+    ("sslcert=client.crt sslkey=client.key", "!does not support TLS"),
+];
+
 const SETTINGS_AS_IN_PSQL: &[Case] = &[
     ("postgres://", "TLSv1.3"),
     ("sslmode=disable sslrootcert=missing", "plain"),
@@ -64,6 +72,8 @@ const SETTINGS_AS_IN_PSQL: &[Case] = &[
 const SETTINGS_UNLIKE_PSQL: &[Case] = &[
     ("sslmode=allow", "TLS"),
     // A failure of TLS leads neither to a second attempt without it, nor to the pooler, which has none.
+    ("sslrootcert=other.crt", UNTRUSTED),
+    ("sslrootcert=other.crt host=127.0.0.1,localhost port={pooler},{primary}", "!does not support TLS"),
     ("sslmode=prefer sslrootcert=other.crt", UNTRUSTED),
     ("sslmode=prefer sslrootcert=other.crt host=localhost,127.0.0.1 port={primary},{pooler}", UNTRUSTED),
     ("sslmode=prefer user=unencrypted", "!pg_hba.conf"),
@@ -130,6 +140,7 @@ sslRootCertFile: root.crt\nsslCertFile: client.crt\nsslKeyFile: encrypted.key\np
 async fn tls_settings_are_applied_or_refused() -> Result<()> {
     let (server, mut clients) = start().await?;
     let mut differences = clients.compare(WITHOUT_TLS).await?;
+    differences.extend(clients.check("--database", FILES_REQUIRE_TLS).await?);
 
     serve(&server, &clients, "server").await?;
     let pooler = server.start_pooler().await?;

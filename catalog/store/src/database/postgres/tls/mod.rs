@@ -130,7 +130,7 @@ fn decrypt(text: &str, password: &str) -> Result<Zeroizing<String>, FileError> {
 
 /// The file, unless it is a default that does not exist.
 fn in_use(file: &Option<File>) -> Option<&File> {
-    file.as_ref().filter(|file| file.is_explicit || file.path.exists())
+    file.as_ref().filter(|file| file.is_in_use())
 }
 
 /// Reads and parses the PEM file of a parameter.
