@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::model::{Column, FieldPath, Operator, Owner, OwnerId, PathStep, Query, Requirement, Waiting};
 use super::selectable::SelectableField;
 use crate::decode::to_value;
-use crate::row::{Position, Row, StoredRow};
+use crate::row::{Ended, Position, Row, StoredRow};
 use crate::version::is_copy;
 
 /// Maximum number of digits of a value that `<` and `>` compare. Longer numbers could overflow in a database.
@@ -42,13 +42,25 @@ pub fn matches_converted(query: &Query, stored: &StoredRow) -> bool {
     query.converted_fields.iter().all(|field| field_holds(field, &stored.row, &object))
 }
 
-/// The last version of each key that is deleted now.
+/// The last version of each key that is deleted now, unless the object has only moved.
 fn removed(rows: &[StoredRow]) -> Vec<&StoredRow> {
     let mut oldest_first: Vec<_> = rows.iter().collect();
     oldest_first.sort_by_key(|stored| (stored.ended.is_none(), stored.timeline, stored.row.revision));
     let newest: BTreeMap<_, _> =
         oldest_first.into_iter().map(|stored| ((&stored.cluster, &stored.row.key), stored)).collect();
-    newest.into_values().filter(|stored| stored.ended.is_some_and(|ended| ended.deleted)).collect()
+    let deleted = newest.into_values().filter(|stored| stored.ended.is_some_and(|ended| ended.deleted));
+    deleted.filter(|old| !rows.iter().any(|new| has_moved(old, new))).collect()
+}
+
+/// Whether `new` is the object of `old` after a move between waiting and live.
+fn has_moved(old: &StoredRow, new: &StoredRow) -> bool {
+    let Some(Ended { position: deletion, .. }) = old.ended else { return false };
+    let (from, to) = (&old.row, &new.row);
+    let is_same_revision = deletion == Position { timeline: new.timeline, revision: to.create_revision };
+    (&old.cluster, &from.resource, &from.namespace, &from.name) == (&new.cluster, &to.resource, &to.namespace, &to.name)
+        && from.waiting != to.waiting
+        && (is_same_revision || !from.uid.is_empty() && from.uid == to.uid)
+        && new.ended.is_none_or(|ended| ended.position > deletion)
 }
 
 /// The clusters and UIDs of the objects whose children are selected.
@@ -195,7 +207,7 @@ mod tests {
 
     use super::*;
     use crate::query::{Order, parse_fields, parse_labels};
-    use crate::row::{Ended, Json};
+    use crate::row::Json;
 
     fn stored(name: &str, owner: &str, revision: i64, object: Value) -> StoredRow {
         let key = name.to_owned();

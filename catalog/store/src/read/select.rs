@@ -27,6 +27,11 @@ const IS_REMOVED: &str = "r.removed
     AND NOT EXISTS (SELECT 1 FROM resource_history AS h WHERE h.cluster = r.cluster AND h.etcd_key = r.etcd_key
         AND (h.timeline, h.revision) > (r.timeline, r.revision))";
 
+/// The condition that the row `m` is the object of `r` after a move between waiting and live.
+const IS_MOVED: &str = "m.cluster = r.cluster AND m.\"group\" = r.\"group\" AND m.resource = r.resource
+    AND m.namespace = r.namespace AND m.name = r.name AND m.waiting <> r.waiting
+    AND (m.uid = r.uid AND m.uid <> '' OR m.timeline = r.ended_timeline AND m.create_revision = r.ended_revision)";
+
 /// The rows of a query, under the name `r`.
 pub(super) struct Selection<'a> {
     /// The clauses `FROM` and `WHERE`.
@@ -170,7 +175,15 @@ impl<'a> Builder<'a> {
             Waiting::Include => {}
             Waiting::Only => conditions.push("r.waiting".to_owned()),
         }
-        conditions.extend(query.removed.then(|| IS_REMOVED.to_owned()));
+        if query.removed {
+            let [current, history] =
+                ["resources_list", "history_object"].map(|index| parameters.engine.indexed_by(index));
+            conditions.push(format!(
+                "{IS_REMOVED} AND NOT EXISTS (SELECT 1 FROM resources AS m {current} WHERE {IS_MOVED})
+                AND NOT EXISTS (SELECT 1 FROM resource_history AS m {history} WHERE {IS_MOVED}
+                    AND (m.ended_timeline, m.ended_revision) > (r.ended_timeline, r.ended_revision))"
+            ));
+        }
     }
 
     fn field(&mut self, field: &'a Requirement<FieldPath>) {

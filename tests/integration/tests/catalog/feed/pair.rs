@@ -69,6 +69,8 @@ async fn ensure_volume_moved(catalog: &Catalog) -> Result<()> {
     let table = catalog.command(&history).await?;
     ensure!(table.contains_text("moved to live") && table.contains_text("created (waiting)"), "{table:?}");
     ensure!(!table.stdout.contains("deleted"), "{table:?}");
+    let removed = catalog.command(&["search", "disk", "--removed", "--cluster", STANDBY]).await?;
+    ensure!(removed.contains_text("No objects match"), "{removed:?}");
     let output = catalog.command(&[&history[..], &["-o", "json"]].concat()).await?;
     let document: Value = serde_json::from_str(&output.stdout)?;
     let items = document["items"].as_array().context("no items")?;

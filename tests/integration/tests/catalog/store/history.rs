@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use etcd_sync_catalog_core::query::Query;
+use etcd_sync_catalog_core::query::{Query, Waiting};
 use etcd_sync_catalog_core::row::Change;
 use etcd_sync_catalog_store::Store;
 use serde_json::json;
@@ -17,7 +17,39 @@ on_both_engines!(
     noisy_changes_are_excluded,
     new_timeline_keeps_excluded_resources,
     horizon_advances_when_history_is_disabled,
+    move_between_waiting_and_live_is_no_deletion,
 );
+
+async fn move_between_waiting_and_live_is_no_deletion(database: &Database) -> Result<()> {
+    let store = database.writer().await?;
+    let key =
+        |name: &str, waiting: bool| format!("{}/registry/pods/shop/{name}", if waiting { "/waiting" } else { "" });
+    let create = |name: &str, waiting: bool, uid: &str, revision: i64| {
+        let mut new = row(&format!("pods/shop/{name}"), revision, json!({"metadata": {"uid": uid}}));
+        (new.row.key, new.row.waiting, new.row.create_revision) = (key(name, waiting), waiting, revision);
+        Change::Put(Box::new(new))
+    };
+    let remove = |name: &str, waiting: bool, revision: i64| Change::Delete { key: key(name, waiting), revision };
+    let changes = [
+        create("activated", true, "a", 1),
+        create("activated", false, "a", 2),
+        remove("activated", true, 3),
+        create("without-uid", false, "", 4),
+        remove("without-uid", false, 5),
+        create("without-uid", true, "", 5),
+        create("moved-and-deleted", true, "b", 6),
+        remove("moved-and-deleted", true, 7),
+        create("moved-and-deleted", false, "b", 7),
+        remove("moved-and-deleted", false, 8),
+        create("namesake", false, "c", 9),
+        create("namesake", true, "d", 10),
+        remove("namesake", false, 11),
+    ];
+    apply(&store, &feed("c", 1, 11), &changes).await?;
+    let removed = Query { removed: true, waiting: Waiting::Include, ..Query::default() };
+    assert_eq!(summary(&store, &removed).await?, "moved-and-deleted@7 namesake@9");
+    Ok(())
+}
 
 async fn history_age_is_measured_from_the_last_contact(database: &Database) -> Result<()> {
     let store = database.writer_with(|flags| flags.history = Duration::from_secs(1)).await?;
