@@ -44,7 +44,7 @@ struct Summary {
     different: u64,
     /// Without content in the catalog.
     unknown: u64,
-    /// Equal, except for redacted annotations and values that are redacted in only one cluster.
+    /// Equal, except for redacted values.
     redacted: u64,
     /// Not replicated, and so not compared.
     skipped: u64,
@@ -191,7 +191,7 @@ impl Report<'_> {
         ];
         if redacted > 0 {
             let hint = if self.list_redacted { "" } else { " Name a kind to list them." };
-            lines.push(format!("Equal except for emptied annotations or values, which may differ: {redacted}.{hint}"));
+            lines.push(format!("Equal except for redacted values, which may differ: {redacted}.{hint}"));
         }
         if skipped > 0 {
             lines.push(format!("Skipped as not replicated: {skipped}. Name a kind to compare all its objects."));

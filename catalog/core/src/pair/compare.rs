@@ -34,8 +34,6 @@ pub enum Comparison {
     /// The stored contents are equal.
     Same,
     /// The stored contents are equal, but these fields were emptied and may differ.
-    ///
-    /// The fields are annotations, or values that only one side has emptied. Paths that both sides redact are never compared.
     Redacted(Vec<String>),
     /// Only the first cluster has the object.
     OnlyLeft,
@@ -172,7 +170,7 @@ fn normalize_pair(rows: [&Row; 2], ignore: Ignore) -> ([Value; 2], Vec<String>) 
 }
 
 /// Collects the paths of a redacted object's emptied values, and empties the same values in `other`. If `both` objects
-/// are redacted, only annotations are handled.
+/// are redacted, a value that only one of them has is a difference.
 fn collect_emptied(redacted: &Value, other: &mut Value, path: &str, both: bool, paths: &mut Vec<String>) {
     match (redacted, other) {
         (Value::Object(redacted), Value::Object(other)) => {
@@ -192,7 +190,7 @@ fn collect_emptied(redacted: &Value, other: &mut Value, path: &str, both: bool, 
             }
         }
         (_, Value::Object(_) | Value::Array(_)) => {}
-        (_, other) if !both && (redacted.is_null() || redacted == "") && *other != *redacted => {
+        (_, other) if (redacted.is_null() || redacted == "") && (!both || *other == *redacted) => {
             *other = redacted.clone();
             paths.push(path.to_owned());
         }
@@ -272,7 +270,7 @@ mod tests {
         let hook = "metadata.annotations['helm.sh/hook']";
         let emptied = || side(true, json!({"note": "", "helm.sh/hook": ""}), "");
         for (other, expected) in [
-            (emptied(), Comparison::Redacted(paths(&[note]))),
+            (emptied(), Comparison::Redacted(paths(&["data.password", note]))),
             (side(true, json!({"helm.sh/hook": ""}), ""), Comparison::Differs(paths(&[note]))),
             (side(true, json!({"note": "", "helm.sh/hook": "test"}), ""), Comparison::Differs(paths(&[hook]))),
             (
@@ -289,7 +287,10 @@ mod tests {
             }
         }
         let plain = || side(true, json!({}), "");
-        assert_eq!(RowPair { left: plain(), right: plain() }.compare(Ignore::Status), Comparison::Same);
+        assert_eq!(
+            RowPair { left: plain(), right: plain() }.compare(Ignore::Status),
+            Comparison::Redacted(paths(&["data.password"]))
+        );
     }
 
     #[test]

@@ -140,7 +140,7 @@ async fn check_diff(database: &Database) -> Result<()> {
     )
     .await?;
     expect_output(database, "diff site-a site-b pods", 1, &["web-0 only in site-a not replicated:"]).await?;
-    expect_output(database, "diff site-a site-b secrets", 1, &["1 equal", "the data of Secrets, are not compared"])
+    expect_output(database, "diff site-a site-b secrets", 1, &["0 equal", "redacted values, which may differ: 1"])
         .await?;
     expect_output(database, "search volume", 0, &["site-b persistentvolumes - volume waiting"]).await.map(drop)
 }
