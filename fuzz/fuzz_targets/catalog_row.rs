@@ -19,7 +19,14 @@ fuzz_target!(|plain: &[u8]| {
         Some(resource) => format!("{}/name", resource.resource),
         None => "platform.tkestack.io/clusters/name".to_owned(),
     };
-    let origin = Origin { cluster: "site-a", key: &key, relative_key: &key, revision: 2, create_revision: 1 };
+    let origin = Origin {
+        cluster: "site-a",
+        key: &key,
+        relative_key: &key,
+        revision: 2,
+        create_revision: 1,
+        is_encrypted: false,
+    };
     let row = DECODER.etcd_value(origin, Ok(plain)).expect("every object has a row").row.row;
     let object = to_value(&row.object).expect("the row has valid JSON");
     table::cells(&row.resource, "site-a", &object, 0);

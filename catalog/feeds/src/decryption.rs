@@ -6,13 +6,17 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use common_etcd_core::kv::KeyValue;
 use common_kms::Encryption;
-use common_object::encryption::Undecryptable;
+use common_object::encryption::{EncryptedResources, Undecryptable};
+use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::error::Error;
 
 /// The pause before a failed KMS plugin is tried again.
 const KMS_RETRY: Duration = Duration::from_secs(6);
+
+/// The interval at which the file is checked for other resources.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The current content of `--encryption-config`.
 #[derive(Clone, Debug)]
@@ -34,6 +38,20 @@ impl Decryption {
 
     pub fn is_configured(&self) -> bool {
         self.file.is_some()
+    }
+
+    /// The resources that the file encrypts.
+    pub fn resources(&self) -> EncryptedResources {
+        self.encryption.config.as_ref().map(|config| config.encrypted_resources()).unwrap_or_default()
+    }
+
+    /// Waits until the file encrypts other resources.
+    pub async fn await_other_resources(mut self) {
+        let known = self.resources();
+        while self.resources() == known {
+            sleep(POLL_INTERVAL).await;
+            self.reload();
+        }
     }
 
     /// Asks the KMS plugins for the keys of these values, if any are needed.
@@ -71,7 +89,8 @@ impl Decryption {
         is_new || has_recovered
     }
 
-    fn reload(&mut self) -> bool {
+    /// Reads the file again, and returns whether it has changed. An invalid file leaves the previous keys in use.
+    pub fn reload(&mut self) -> bool {
         let renewed = self.encryption.reload_if_changed(self.file.as_deref());
         let error = renewed.as_ref().err().map(ToString::to_string);
         if let Some(error) = error.as_ref().filter(|_| error != self.file_error) {

@@ -1,14 +1,14 @@
 //! The feeds of both clusters together.
 
 use common_etcd::Etcd;
+use common_object::encryption::EncryptedResources;
 use common_runtime::Shutdown;
 use etcd_sync_catalog_core::decode;
 use etcd_sync_catalog_core::feed::Feed;
-use etcd_sync_catalog_store::{Batch, Store};
+use etcd_sync_catalog_store::{Batch, Clusters, Redaction, Store};
 use etcd_sync_config::Config;
-use etcd_sync_config::reload::on_new_rules;
+use etcd_sync_config::reload::on_change;
 use etcd_sync_core::link::side::Side;
-use futures_util::FutureExt;
 use tokio::task::JoinSet;
 use tracing::{error, warn};
 
@@ -63,28 +63,47 @@ impl Pair {
         self.sites(&self.config, options).map(drop)
     }
 
-    /// Runs the feeds until the shutdown. They outlast failures of etcd and of the database, and restart with new rules.
-    pub async fn run(&self, store: &Store, options: &decode::Options, mut shutdown: Shutdown) -> Result<(), Error> {
+    /// The resources that `--encryption-config` encrypted at the start.
+    pub fn encrypted_resources(&self) -> EncryptedResources {
+        self.decryption.resources()
+    }
+
+    /// Runs the feeds, and redacts and maintains the rows of `clusters`, until the shutdown. The feeds outlast failures
+    /// of etcd and of the database, and restart when the rules or the encrypted resources change.
+    pub async fn run(
+        &self,
+        store: &Store,
+        options: &decode::Options,
+        clusters: Clusters,
+        shutdown: Shutdown,
+    ) -> Result<(), Error> {
         let mut reloaded = None;
-        while shutdown.requested().now_or_never().is_none() {
+        let mut decryption = self.decryption.clone();
+        while !shutdown.is_requested() {
             match self.args.config() {
                 Ok(config) => reloaded = Some(config),
                 Err(error) => error!("cannot load the new rules, so the old rules still apply: {error}"),
             }
             let config = reloaded.as_ref().unwrap_or(&self.config);
-            let mut stop = on_new_rules(config, shutdown.clone());
+            decryption.reload();
+            let options = decode::Options { encrypted: decryption.resources(), ..options.clone() };
+            let redaction = Redaction::new(&options, clusters)?;
+            let mut stop = on_change(config, shutdown.clone(), decryption.clone().await_other_resources());
+            // Redact first, because the old bytes of a row that a feed replaces would stay in the database's files.
+            // `redact_and_maintain` reports a failure, and tries again.
+            tokio::select! {
+                _ = store.redact(&redaction) => {}
+                () = stop.requested() => continue,
+            }
             if let Err(error) = self.clear_old_aliases(store).await {
                 warn!("cannot clear the aliases of clusters that have left the pair: {error}");
             }
             let roles = Roles::new(self.args.name(Side::Standby), self.args.name(Side::Primary));
             let mut feeds = JoinSet::new();
-            for site in self.sites(config, options)? {
-                feeds.spawn(
-                    Follower::new(site, store.clone(), self.decryption.clone(), roles.clone()).run(stop.clone()),
-                );
+            for site in self.sites(config, &options)? {
+                feeds.spawn(Follower::new(site, store.clone(), decryption.clone(), roles.clone()).run(stop.clone()));
             }
-            feeds.join_all().await;
-            stop.requested().await;
+            tokio::join!(feeds.join_all(), store.redact_and_maintain(&redaction, stop));
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common_object::encryption::EncryptedResources;
 use etcd_sync_catalog_core::decode::{Options, Secrets};
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::fill::{Evidence, Identity};
@@ -49,6 +50,8 @@ struct StoredOptions {
     exclude_data: Vec<String>,
     exclude_resources: Vec<String>,
     keep_managed_fields: bool,
+    #[serde(default)]
+    encrypted: EncryptedResources,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -77,6 +80,8 @@ impl Resume {
             let names = old.redaction.keys().chain(new.redaction.keys());
             self.purge.extend(names.filter(|name| old.redaction.get(*name) != new.redaction.get(*name)).cloned());
             self.rewrite |= old.roots != new.roots || old.scope != new.scope || old.redaction != new.redaction;
+            // The history stays, because `Store::redact` has redacted it in place.
+            self.rewrite |= old.decoder.encrypted != new.decoder.encrypted;
         }
         self.settings = Some(new);
     }

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use common_etcd_core::kv::KeyValue;
+use common_object::encryption::is_encrypted;
 use etcd_sync_catalog_core::decode::{self, Decoded, Origin};
 use etcd_sync_catalog_core::fill::row_key;
 use etcd_sync_catalog_core::kind::{GroupResource, Kind};
@@ -46,6 +47,7 @@ impl RowBuilder {
             relative_key: &row_key(place.relative),
             revision: kv.mod_revision,
             create_revision: kv.create_revision,
+            is_encrypted: is_encrypted(&kv.value),
         };
         let mut decoded = site.decoder.etcd_value(origin, plaintext.as_deref().map_err(String::as_str))?;
         let decision = match site.scope.decide(place.live_key) {

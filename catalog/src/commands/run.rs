@@ -10,7 +10,7 @@ use etcd_sync_catalog_controller::{Context, ControllerArgs};
 use etcd_sync_catalog_core::decode::Options;
 use etcd_sync_catalog_feeds::{Pair, PairArgs};
 use etcd_sync_catalog_store::{Access, Clusters, Redaction, Store, WriteArgs};
-use futures_util::{FutureExt, TryFutureExt};
+use futures_util::TryFutureExt;
 
 use super::Common;
 use super::component::ComponentArgs;
@@ -45,10 +45,11 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let mut clusters = component.live_clusters(controller.replica.namespace(), gates.controller).await?;
     clusters.peer_proxy = pair.primary_proxy().cloned();
     let store = Store::open(&common.storage, Access::Write(&write)).await?;
-    let redaction = Redaction::new(&decoder, if clusters.local.is_some() { Clusters::All } else { Clusters::Pair })?;
+    let written = if clusters.local.is_some() { Clusters::All } else { Clusters::Pair };
     // A shared database is redacted later by the elected leader, using the leader's flags.
     if !store.is_shared() {
-        store.redact(&redaction).await?;
+        let options = Options { encrypted: pair.encrypted_resources(), ..decoder.clone() };
+        store.redact(&Redaction::new(&options, written)?).await?;
     }
 
     let context = Context {
@@ -60,10 +61,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
         gates: gates.controller,
         imports_clusters: true,
     };
-    let as_leader = async |term: Shutdown| {
-        let maintenance = store.redact_and_maintain(&redaction, term.clone()).map(Ok);
-        tokio::try_join!(pair.run(&store, &decoder, term), maintenance).map(drop)
-    };
+    let as_leader = async |term: Shutdown| pair.run(&store, &decoder, written, term).await;
     let writing = etcd_sync_catalog_controller::run(&controller, context, shutdown.clone(), as_leader);
     let serving = etcd_sync_catalog_api::serve(&server, clusters, store.clone(), shutdown);
     tokio::try_join!(writing.err_into::<anyhow::Error>(), serving.err_into())?;

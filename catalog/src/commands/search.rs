@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
+use etcd_sync_catalog_core::decode::is_redacted;
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::pair::Freshness;
@@ -80,6 +81,9 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     let feeds: Vec<_> = reader.feeds.iter().filter(|feed| is_selected(feed)).collect();
     query.owner = args.owner(&reader)?;
     let resources = args.resources(&reader, &feeds, &query).await?;
+    if !query.fields.is_empty() || !query.any_field.is_empty() {
+        args.warn_if_redacted(&resources, &feeds);
+    }
     for feed in feeds.iter().filter(|_| args.removed) {
         let since = query::format_time(reader.store.horizon(&feed.cluster).await?.time_ms);
         note(&format!("Deletions in {} before {since} may be missing.", feed.cluster));
@@ -157,6 +161,16 @@ impl Args {
             }
         }
         Ok(requested_resources)
+    }
+
+    /// Warns about the named kinds, or else the workloads, in which a search by fields can miss objects.
+    fn warn_if_redacted(&self, resources: &BTreeSet<GroupResource>, feeds: &[&Feed]) {
+        for resource in resources {
+            let is_workload = resource.resource == "pods" || ["apps", "batch"].contains(&resource.group.as_str());
+            if (is_workload || !self.kind.is_empty()) && feeds.iter().any(|feed| is_redacted(feed, resource)) {
+                warn(&format!("{resource} are redacted in the catalog, so a search by fields can miss some"));
+            }
+        }
     }
 
     fn owner(&self, reader: &Reader) -> Result<Option<Owner>> {

@@ -45,7 +45,7 @@ pub struct WriteArgs {
     /// Share of an SQLite database's volume to keep free, by trimming the history and then stopping feeds
     #[arg(long, value_name = "PERCENT", default_value = "10%", value_parser = percent)]
     pub database_reserve: u8,
-    /// How Secrets are stored: keys (without values), omit, or whole
+    /// How Secrets are stored: keys (without values), omit, or whole. Only whole keeps the values of other encrypted objects
     #[arg(long, value_name = "MODE", default_value = "keys", value_parser = secrets)]
     pub secrets: Secrets,
     /// Confirm --secrets=whole. Anyone with access to the database can then read the Secrets

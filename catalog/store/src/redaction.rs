@@ -3,12 +3,13 @@
 //! A *pass* visits all rows in batches. An entry of `catalog_meta` holds its rules and its
 //! progress, so that any process can continue it, and a finished pass is not repeated.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common_runtime::Shutdown;
 use etcd_sync_catalog_core::decode::{Decoder, Options, OptionsError, REDACTION_REVISION};
 use etcd_sync_catalog_core::feed::Source;
+use etcd_sync_catalog_core::kind::GroupResource;
 use serde::{Deserialize, Serialize};
 
 use crate::database::Value;
@@ -24,13 +25,16 @@ const UPGRADE: &str = "redaction";
 const PAIR: &str = "redaction_of_pair";
 const PEDIA_CLUSTERS: &str = "redaction_of_pediaclusters";
 
+/// Maximum numbers of rows that one step examines, and that it redacts.
+const SCAN_ROWS_MAX: usize = 4_000;
 const BATCH_ROWS_MAX: usize = 500;
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A writer's redaction options, and the clusters that they apply to.
 #[derive(Debug)]
 pub struct Redaction {
-    decoder: Decoder,
+    pair: Decoder,
+    pedia_clusters: Decoder,
     clusters: Clusters,
 }
 
@@ -70,16 +74,20 @@ enum Step {
 impl Redaction {
     /// Validates the options.
     pub fn new(options: &Options, clusters: Clusters) -> Result<Redaction, OptionsError> {
-        Ok(Redaction { decoder: Decoder::new(options)?, clusters })
+        // The encryption configuration describes only the pair.
+        let pedia_clusters = Decoder::new(&Options { encrypted: Default::default(), ..options.clone() })?;
+        Ok(Redaction { pair: Decoder::new(options)?, pedia_clusters, clusters })
     }
 }
 
 impl Store {
     /// Applies a writer's options to the stored rows, unless they were the last ones applied.
     pub async fn redact(&self, redaction: &Redaction) -> Result<(), Error> {
-        let Redaction { decoder, clusters } = redaction;
+        let Redaction { pair, pedia_clusters, clusters } = redaction;
         let feeds = self.feeds().await?;
-        for (name, part) in [(PAIR, Clusters::Pair), (PEDIA_CLUSTERS, Clusters::PediaClusters)] {
+        for (name, part, decoder) in
+            [(PAIR, Clusters::Pair, pair), (PEDIA_CLUSTERS, Clusters::PediaClusters, pedia_clusters)]
+        {
             if [part, Clusters::All].contains(clusters) {
                 let writer_feeds =
                     feeds.iter().filter(|feed| (feed.source == Source::Kubernetes) == (name == PEDIA_CLUSTERS));
@@ -171,30 +179,32 @@ impl Store {
         place: ObjectTable,
         id: i64,
     ) -> Result<Option<i64>, Error> {
-        let resources = pass.decoders.values().flat_map(|decoder| decoder.resources_with_rules());
-        let resources: BTreeSet<&str> = resources.map(|resource| resource.resource.as_str()).collect();
         let sql = format!(
-            "SELECT id, cluster, object_bytes FROM {} WHERE id > $1 AND (flag IS NOT NULL OR {}) ORDER BY id LIMIT {BATCH_ROWS_MAX}",
-            place.name(),
-            self.database.engine().is_in("resource", "$2")
+            "SELECT id, cluster, object_bytes, flag IS NOT NULL, \"group\", resource FROM {} WHERE id > $1 ORDER BY id LIMIT {SCAN_ROWS_MAX}",
+            place.name()
         );
-        let mut transaction = self.database.read().await?;
-        let found =
-            transaction.run(&sql, &[id.into(), Value::Texts(resources.into_iter().map(Into::into).collect())]).await?;
-        transaction.commit().await?;
         let mut by_cluster = BTreeMap::<String, Vec<i64>>::new();
+        let mut rows = 0;
         let mut bytes = 0;
         let mut last = None;
-        for row in found {
-            if bytes < BATCH_BYTES_MAX as i64 {
-                let id = row.get::<i64>(0)?;
-                by_cluster.entry(row.get(1)?).or_default().push(id);
-                bytes += row.get::<i64>(2)?;
-                last = Some(id);
+        for row in self.read_once(&sql, &[id.into()]).await? {
+            if rows == BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX as i64 {
+                break;
             }
+            let id = row.get::<i64>(0)?;
+            let cluster: String = row.get(1)?;
+            let is_flagged: bool = row.get(3)?;
+            let resource = GroupResource { group: row.get(4)?, resource: row.get(5)? };
+            if pass.decoders.get(cluster.as_str()).is_some_and(|decoder| is_flagged || decoder.has_rules_for(&resource))
+            {
+                by_cluster.entry(cluster).or_default().push(id);
+                rows += 1;
+                bytes += row.get::<i64>(2)?;
+            }
+            last = Some(id);
         }
         for (cluster, ids) in by_cluster {
-            let Some(&decoder) = pass.decoders.get(cluster.as_str()) else { continue };
+            let decoder = pass.decoders[cluster.as_str()];
             self.redact_batch(RedactBatch { cluster: &cluster, decoder, place, ids, progress: [pass.name, progress] })
                 .await?;
         }

@@ -1,8 +1,10 @@
 //! Redaction and exclusion rules per resource, built from the defaults and the user's options.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use aws_lc_rs::digest::{SHA256, digest};
+use common_object::encryption::EncryptedResources;
 use common_text::names::NameRule;
 use serde::Deserialize;
 
@@ -12,6 +14,13 @@ use crate::kinds::{built_in_kinds, stored_resource};
 use crate::node::Node;
 use crate::redact::Path;
 
+/// The rules for an object that etcd stores encrypted. Any of its values can be the reason for that.
+static ENCRYPTED: LazyLock<ResourceRules> = LazyLock::new(|| ResourceRules {
+    paths: [Path::parse("*").expect("the path is valid")].into(),
+    hides_annotations: true,
+    ..ResourceRules::default()
+});
+
 /// Storage mode for Secrets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Secrets {
@@ -20,7 +29,7 @@ pub enum Secrets {
     Keys,
     /// Stores no rows.
     Omit,
-    /// Stores Secret values, except those of service account tokens.
+    /// Stores the values of Secrets and other encrypted objects, except service account tokens.
     Whole,
 }
 
@@ -36,6 +45,8 @@ pub struct Options {
     pub exclude_resources: Vec<String>,
     /// Whether `metadata.managedFields` is kept.
     pub keep_managed_fields: bool,
+    /// The resources that the cluster encrypts at rest.
+    pub encrypted: EncryptedResources,
 }
 
 /// An invalid entry of [`Options`].
@@ -44,8 +55,12 @@ pub struct Options {
 pub struct OptionsError(String);
 
 /// Rules for the resources that are redacted or excluded.
-#[derive(Debug, Default)]
-pub struct Policy(BTreeMap<GroupResource, ResourceRules>);
+#[derive(Debug)]
+pub struct Policy {
+    rules: BTreeMap<GroupResource, ResourceRules>,
+    secrets: Secrets,
+    pub encrypted: EncryptedResources,
+}
 
 #[derive(Debug, Default)]
 pub struct ResourceRules {
@@ -71,7 +86,8 @@ struct Rule {
 
 impl Policy {
     pub fn new(options: &Options) -> Result<Policy, OptionsError> {
-        let mut policy = Policy::default();
+        let mut policy =
+            Policy { rules: BTreeMap::new(), secrets: options.secrets, encrypted: options.encrypted.clone() };
         let rules: Vec<Rule> = serde_saphyr::from_str(include_str!("redaction.yaml")).expect("redaction.yaml is valid");
         for rule in rules {
             let resource_rules = policy.entry(&rule.resource).expect("redaction.yaml has valid resources");
@@ -104,16 +120,26 @@ impl Policy {
     }
 
     pub fn rules_for(&self, resource: &GroupResource) -> Option<&ResourceRules> {
-        self.0.get(resource)
+        self.rules.get(resource)
     }
 
-    pub fn resources(&self) -> impl Iterator<Item = &GroupResource> {
-        self.0.keys()
+    /// All rules for an object: those of its resource, and those for encryption at rest. `is_encrypted` says that its
+    /// value is encrypted, whether or not [`Options::encrypted`] lists the resource.
+    pub fn rules_for_object(
+        &self,
+        resource: &GroupResource,
+        is_encrypted: bool,
+    ) -> impl Iterator<Item = &ResourceRules> + use<'_> {
+        let GroupResource { group, resource: name } = resource;
+        // The rules of Secrets are complete, and keep their `type`.
+        let is_exempt = self.secrets == Secrets::Whole || group.is_empty() && name == "secrets";
+        let hides_all = !is_exempt && (is_encrypted || self.encrypted.contains(name, group));
+        self.rules_for(resource).into_iter().chain(hides_all.then(|| &*ENCRYPTED))
     }
 
     /// Treats every object of a resource as redacted.
     pub fn assume_redacted(&mut self, resource: GroupResource) {
-        let resource_rules = self.0.entry(resource).or_default();
+        let resource_rules = self.rules.entry(resource).or_default();
         resource_rules.hides_annotations = true;
         resource_rules.has_unknown_paths = true;
     }
@@ -128,7 +154,7 @@ impl Policy {
             };
             (resource.to_string(), fingerprint(&description))
         };
-        self.0.iter().map(entry).collect()
+        self.rules.iter().map(entry).collect()
     }
 
     fn redact(&mut self, entry: &str) -> Result<(), String> {
@@ -147,7 +173,7 @@ impl Policy {
     }
 
     fn entry(&mut self, resource: &str) -> Result<&mut ResourceRules, String> {
-        Ok(self.0.entry(parse_resource(resource)?).or_default())
+        Ok(self.rules.entry(parse_resource(resource)?).or_default())
     }
 }
 

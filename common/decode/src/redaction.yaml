@@ -1,5 +1,5 @@
 # Values that never reach the database. Each is emptied, and its keys are kept. The same resources also lose the values of all
-# annotations that annotations.yaml does not list.
+# annotations that annotations.yaml does not list. Any other resource that etcd stores encrypted gets the path *.
 #
 # resource: GROUP/RESOURCE. The core group is empty.
 # paths:    Keys separated by dots, or quoted as in ['a.b']. A path continues into every item of a list. * is any key,

@@ -72,7 +72,8 @@ impl Decoder {
         let key = ObjectKey::parse(origin.relative_key.as_bytes())?;
         let plaintext = value.unwrap_or_default();
         // Drop unknown fields if the resource has redaction rules, because such a field could contain a credential.
-        let keeps_unknown_fields = |resource: &GroupResource| self.policy.rules_for_object(resource, origin.is_encrypted).next().is_none();
+        let keeps_unknown_fields =
+            |resource: &GroupResource| self.policy.rules_for_object(resource, origin.is_encrypted).next().is_none();
         let parsed = Parsed::from_etcd(&key, plaintext, keeps_unknown_fields, self.keep_managed_fields);
         let (resource, namespace) = parsed.locate(&key);
         if self.excludes(&resource) {
@@ -149,7 +150,14 @@ impl Decoder {
     }
 
     /// Converts, prunes and redacts an object, and completes its row.
-    fn finish<'a>(&self, cluster: &'a str, row: Row, mut parsed: Parsed<'a>, is_encrypted: bool, size_hint: usize) -> Decoded {
+    fn finish<'a>(
+        &self,
+        cluster: &'a str,
+        row: Row,
+        mut parsed: Parsed<'a>,
+        is_encrypted: bool,
+        size_hint: usize,
+    ) -> Decoded {
         parsed.normalize(self.keep_managed_fields);
         parsed.remove_last_applied();
         let Parsed { mut object, mut problem, unknown_fields } = parsed;

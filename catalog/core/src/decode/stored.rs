@@ -1,8 +1,8 @@
 //! Determines which rules stored rows were redacted with, and redacts them again without reading the cluster.
 
-use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+use common_object::encryption::EncryptedResources;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -25,7 +25,11 @@ static NOT_REDACTED: LazyLock<[String; 2]> = LazyLock::new(|| [Secrets::Whole, S
 /// Whether a cluster's objects of a resource are stored with emptied values. The reader's own options do not matter.
 pub fn is_redacted(feed: &Feed, resource: &GroupResource) -> bool {
     let name = resource.to_string();
+    let is_encrypted = recorded_options(feed).is_some_and(|options| {
+        options.secrets != Secrets::Whole && options.encrypted.contains(&resource.resource, &resource.group)
+    });
     match recorded_fingerprint(feed, &name) {
+        _ if is_encrypted && name != "secrets" => true,
         _ if resources_with_changed_rules(feed).any(|other| other == name) => true,
         Some(recorded) => !recorded.is_empty() && !NOT_REDACTED.iter().any(|other| other == recorded),
         None => DEFAULT.policy.rules_for(resource).is_some(),
@@ -38,8 +42,7 @@ impl Decoder {
     /// An etcd feed records its options. A PediaCluster's feed records only fingerprints, which show that a resource has
     /// emptied paths, but not which. All objects of such a resource count as redacted.
     pub fn of_feed(feed: &Feed) -> Decoder {
-        let recorded_decoder =
-            recorded_options(&feed.resume["settings"]["decoder"]).and_then(|it| Decoder::new(&it).ok());
+        let recorded_decoder = recorded_options(feed).and_then(|it| Decoder::new(&it).ok());
         let mut decoder = recorded_decoder.unwrap_or_else(|| match recorded_fingerprint(feed, "secrets") {
             Some(found) if !found.is_empty() && found != secrets_fingerprint(Secrets::Keys) => {
                 with_secrets(Secrets::Whole)
@@ -66,17 +69,18 @@ impl Decoder {
     /// A digest of all rules that empty values.
     pub fn redaction_digest(&self) -> String {
         let rules = self.policy.fingerprints().into_iter().map(|(name, rules)| format!(",{name}={rules}"));
-        fingerprint(&format!("{REDACTION_REVISION}{}", rules.collect::<String>()))
+        let encrypted = self.policy.encrypted.0.iter().map(|(name, has_key)| format!(";{name}={has_key}"));
+        fingerprint(&format!("{REDACTION_REVISION}{}", rules.chain(encrypted).collect::<String>()))
     }
 
-    /// The resources whose rows [`Decoder::redact_stored`] can change, besides flagged rows.
-    pub fn resources_with_rules(&self) -> BTreeSet<&GroupResource> {
-        self.policy.resources().collect()
+    /// Whether [`Decoder::redact_stored`] can change the rows of a resource that are not flagged.
+    pub fn has_rules_for(&self, resource: &GroupResource) -> bool {
+        self.policy.rules_for_object(resource, false).next().is_some()
     }
 
     /// Redacts a stored row as if its object were read again. `None`: the row already satisfies the rules.
     pub fn redact_stored(&self, cluster: &str, stored: &Row) -> Option<NewRow> {
-        if stored.flag.is_none() && self.policy.rules_for(&stored.resource).is_none() {
+        if stored.flag.is_none() && !self.has_rules_for(&stored.resource) {
             return None;
         }
         let mut object = match json::parse(stored.object.0.as_bytes(), 1) {
@@ -86,7 +90,7 @@ impl Decoder {
         // Exempt a flagged row's annotations from redaction, because the catalog generated them.
         let flag_annotations =
             object.get_mut("metadata").filter(|_| stored.flag.is_some()).and_then(|it| it.take("annotations"));
-        let is_redacted = self.redact(&stored.resource, &mut object);
+        let is_redacted = self.redact(&stored.resource, false, &mut object);
         match flag_annotations {
             Some(annotations) => object.get_mut("metadata")?.set("annotations", annotations),
             None if is_redacted => {}
@@ -128,7 +132,8 @@ fn resources_with_changed_rules(feed: &Feed) -> impl Iterator<Item = &str> {
     feed.resume["purge"].as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
-fn recorded_options(recorded: &Value) -> Option<Options> {
+fn recorded_options(feed: &Feed) -> Option<Options> {
+    let recorded = &feed.resume["settings"]["decoder"];
     let list = |key: &str| Vec::<String>::deserialize(&recorded[key]).ok();
     let secrets = match recorded["secrets"].as_str()? {
         "whole" => Secrets::Whole,
@@ -140,6 +145,7 @@ fn recorded_options(recorded: &Value) -> Option<Options> {
         redact: list("redact")?,
         exclude_data: list("excludeData")?,
         exclude_resources: list("excludeResources")?,
+        encrypted: EncryptedResources::deserialize(&recorded["encrypted"]).unwrap_or_default(),
         ..Options::default()
     })
 }

@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use common_text::yaml::{self, YamlError};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
@@ -30,15 +30,27 @@ pub struct EncryptionConfig {
 pub(super) struct Resources(BTreeMap<String, Vec<usize>>);
 
 impl Resources {
-    /// The entries for a resource: by exact name, else by `*.group`, else by `*.*`. `group` is empty for the core
-    /// group.
+    /// The entries for a resource. `group` is empty for the core group.
     pub(super) fn entries(&self, resource: &str, group: &str) -> Option<&[usize]> {
-        let qualified_resource = if group.is_empty() { resource.to_owned() } else { format!("{resource}.{group}") };
-        [qualified_resource, format!("*.{group}"), "*.*".to_owned()]
-            .iter()
-            .find_map(|name| self.0.get(name))
-            .map(Vec::as_slice)
+        look_up(&self.0, resource, group).map(Vec::as_slice)
     }
+}
+
+/// The resource names and wildcards of a configuration, each with whether its entries have a key or a KMS plugin.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EncryptedResources(pub BTreeMap<String, bool>);
+
+impl EncryptedResources {
+    /// Whether etcd can have encrypted values of a resource. `group` is empty for the core group.
+    pub fn contains(&self, resource: &str, group: &str) -> bool {
+        !self.0.is_empty() && look_up(&self.0, resource, group) == Some(&true)
+    }
+}
+
+/// Finds a resource by exact name, else by `*.group`, else by `*.*`.
+fn look_up<'a, T>(names: &'a BTreeMap<String, T>, resource: &str, group: &str) -> Option<&'a T> {
+    let qualified_resource = if group.is_empty() { resource.to_owned() } else { format!("{resource}.{group}") };
+    [qualified_resource, format!("*.{group}"), "*.*".to_owned()].iter().find_map(|name| names.get(name))
 }
 
 /// A key or provider in an entry of the file.
@@ -182,6 +194,13 @@ impl EncryptionConfig {
     /// The KMS plugins that hold keys, in the order of the file.
     pub fn kms_plugins(&self) -> &[KmsPlugin] {
         &self.plugins
+    }
+
+    /// The resources that can have encrypted values. A key after `identity` counts, because older values may use it.
+    pub fn encrypted_resources(&self) -> EncryptedResources {
+        let has_key = |&entry: &usize| self.entries[entry].iter().any(|provider| *provider != ProviderRef::Plain);
+        let names = self.resources.0.iter().map(|(name, entries)| (name.clone(), entries.iter().any(has_key)));
+        EncryptedResources(names.collect())
     }
 
     /// Whether an API server with this file can read unencrypted values of a resource: no entry matches the resource,

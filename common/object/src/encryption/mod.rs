@@ -19,7 +19,7 @@ use bytes::Bytes;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-pub use config::{EncryptionConfig, EncryptionConfigError, KmsPlugin};
+pub use config::{EncryptedResources, EncryptionConfig, EncryptionConfigError, KmsPlugin};
 pub use kms::{KmsRequest, MAX_DATA_KEYS};
 
 use aes::{Cbc, Gcm};
@@ -374,7 +374,8 @@ fn random<const LENGTH: usize>() -> Option<[u8; LENGTH]> {
     aws_lc_rs::rand::fill(&mut bytes).ok().map(|()| bytes)
 }
 
-fn is_encrypted(value: &[u8]) -> bool {
+/// Whether a stored value is encrypted.
+pub fn is_encrypted(value: &[u8]) -> bool {
     value.starts_with(ENCRYPTED.as_bytes())
 }
 

@@ -2,6 +2,7 @@
 
 mod annotations;
 mod encodings;
+mod encrypted;
 mod flags;
 mod properties;
 mod redaction;
@@ -34,7 +35,7 @@ fn decoder() -> Decoder {
 }
 
 fn origin(key: &str) -> Origin<'_> {
-    Origin { cluster: "site-a", key, relative_key: key, revision: 7, create_revision: 5 }
+    Origin { cluster: "site-a", key, relative_key: key, revision: 7, create_revision: 5, is_encrypted: false }
 }
 
 fn decode(key: &str, value: impl AsRef<[u8]>) -> Row {

@@ -17,7 +17,7 @@ fn lossless_decoder() -> Result<Decoder> {
 
 fn origin(key: &str, revision: i64) -> Origin<'_> {
     let relative_key = key.strip_prefix("/registry/").unwrap_or(key);
-    Origin { cluster: CLUSTER, key, relative_key, revision, create_revision: revision }
+    Origin { cluster: CLUSTER, key, relative_key, revision, create_revision: revision, is_encrypted: false }
 }
 
 /// The paths at which a row's object differs from `expected`, after the cluster annotation is added to `expected`.

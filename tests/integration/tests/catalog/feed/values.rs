@@ -6,6 +6,7 @@ use etcd_sync_catalog_core::query::{Query, Start};
 use etcd_sync_catalog_core::row::{Flag, Row};
 use etcd_sync_core::link::history::content_hash;
 use etcd_sync_harness::catalog::{Catalog, PRIMARY};
+use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kms_plugin::KmsPlugin;
@@ -39,7 +40,7 @@ async fn unreadable_values_are_flagged_and_reread_after_encryption_keys_change()
     catalog.await_current(PRIMARY, &cluster).await?;
 
     let key = |name: &str| format!("{CONFIG_MAPS}{name}");
-    let encrypted = |key: &str, name| plugin.encrypt(key.as_bytes(), object("ConfigMap", name, "plain").as_bytes());
+    let encrypted = |key: &str, name| plugin.encrypt(key.as_bytes(), object("ConfigMap", name, MARKER).as_bytes());
     let flagged = [
         ("garbage", format!("\x01{MARKER}").into_bytes(), Flag::Undecodable),
         ("nul", object("ConfigMap", "nul", &format!("{MARKER}\0")).into_bytes(), Flag::CannotBeStored),
@@ -68,14 +69,60 @@ async fn unreadable_values_are_flagged_and_reread_after_encryption_keys_change()
     std::fs::write(&file, plugin.config(&["configmaps"]))?;
     catalog.process.wait_line("cannot unwrap the data keys", WAIT_TIMEOUT).await?;
     std::fs::rename(&moved, &socket)?;
-    await_row(&catalog, &key("encrypted"), "is decrypted", |row| has_value(row, "plain")).await?;
-    await_row(&catalog, &waiting, "is decrypted", |row| row.waiting && has_value(row, "plain")).await?;
+    await_row(&catalog, &key("encrypted"), "is decrypted", |row| has_value(row, "")).await?;
+    await_row(&catalog, &waiting, "is decrypted", |row| row.waiting && has_value(row, "")).await?;
 
     cluster.put(key("live"), encrypted(&key("live"), "live")?).await?;
     let feed = catalog.await_current(PRIMARY, &cluster).await?;
-    ensure!(has_value(&row(&catalog, PRIMARY, &key("live")).await?, "plain") && feed.position.timeline == 0);
+    ensure!(has_value(&row(&catalog, PRIMARY, &key("live")).await?, "") && feed.position.timeline == 0);
     ensure_check_passes(&catalog, &flags(&cluster, &[&config])).await?;
     catalog.ensure_absent(MARKER)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stored_rows_are_redacted_when_their_resource_becomes_encrypted() -> Result<()> {
+    let (cluster, folder) = (Cluster::start(ClusterOptions::default()).await?, tempfile::tempdir()?);
+    let (plugin, file) = (KmsPlugin::start(folder.path())?, folder.path().join("encryption.yaml"));
+    std::fs::write(&file, plugin.config(&["secrets"]))?;
+    let config = format!("--encryption-config={}", file.display());
+    let mut catalog = start(&cluster, &[&config])?;
+    catalog.await_current(PRIMARY, &cluster).await?;
+
+    // The catalog's copy of the configuration can be older than that of the API servers.
+    let unlisted = format!("{CONFIG_MAPS}unlisted");
+    let value = plugin.encrypt(unlisted.as_bytes(), object("ConfigMap", "unlisted", MARKER).as_bytes())?;
+    cluster.put(&unlisted, value).await?;
+    catalog.await_current(PRIMARY, &cluster).await?;
+    ensure!(has_value(&row(&catalog, PRIMARY, &unlisted).await?, ""));
+    catalog.ensure_absent(MARKER)?;
+
+    put_config_maps(&cluster, [1, 1, 2], MARKER).await?;
+    cluster.delete(format!("{CONFIG_MAPS}c2")).await?;
+    let (widget, other_marker) = ("/registry/example.com/widgets/shop/w", "value-of-a-widget");
+    cluster.put(widget, object("Widget", "w", other_marker).replace("\"v1\"", "\"example.com/v1\"")).await?;
+    catalog.await_current(PRIMARY, &cluster).await?;
+    ensure!(catalog.ensure_absent(MARKER).is_err());
+
+    std::fs::write(&file, plugin.config(&["secrets", "configmaps"]))?;
+    let is_erased = || async { Ok(catalog.ensure_absent(MARKER).is_ok()) };
+    await_true("the values have left the database's files", WAIT_TIMEOUT, is_erased).await?;
+    put_config_maps(&cluster, [3], MARKER).await?;
+    catalog.await_current(PRIMARY, &cluster).await?;
+    catalog.ensure_absent(MARKER)?;
+    ensure!((versions(&catalog, "configmaps", "c1").await?, versions(&catalog, "configmaps", "c2").await?) == (2, 1));
+    ensure!(has_value(&row(&catalog, PRIMARY, widget).await?, other_marker));
+    ensure_check_passes(&catalog, &flags(&cluster, &[&config])).await?;
+
+    // The rows of a cluster that is down are redacted at the start.
+    cluster.kill_all()?;
+    catalog.kill()?;
+    std::fs::write(&file, plugin.config(&["*.*"]))?;
+    catalog.restart_with(&flags(&cluster, &[&config])).await?;
+    catalog.process.wait_line("the feed is interrupted", WAIT_TIMEOUT).await?;
+    ensure!(has_value(&row(&catalog, PRIMARY, widget).await?, ""));
+    let search = catalog.command(&["search", "--node=n1", "--no-wait"]).await?;
+    ensure!(search.contains_text("pods are redacted"), "{search:?}");
+    catalog.ensure_absent(other_marker)
 }
 
 #[tokio::test(flavor = "multi_thread")]
