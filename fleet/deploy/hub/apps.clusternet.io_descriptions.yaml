@@ -127,6 +127,7 @@ spec:
                           name: {type: string}
                           health: {type: string, enum: [Current, Unknown, InProgress, Terminating, NotFound, Failed]}
                           reason: {type: string, maxLength: 63}
+                          run: {type: string, maxLength: 64, description: The run of a Job that this entry describes.}
                           replicaStatus:
                             type: object
                             maxProperties: 16

@@ -126,9 +126,11 @@ impl Observed for HelmRelease {
         let Some(latest) = history.0.last().filter(|_| !history.is_uninstalled()) else {
             return Ok(summarize(vec![ObjectStatus::new(release, Health::NotFound, "")]));
         };
-        let contents = storage.required_contents(history.last_good().unwrap_or(latest.number)).await?;
+        let revision = history.last_good().unwrap_or(latest.number);
+        let contents = storage.required_contents(revision).await?;
         let objects = Vec::from_iter(contents.objects().take(MAX_TRACKED + 1));
-        let mut statuses = read_objects(child, objects, Source::Release(namespace), LastObservation::of(self)).await?;
+        let source = Source::Release(namespace, revision);
+        let mut statuses = read_objects(child, objects, source, LastObservation::of(self)).await?;
         let (health, reason) = match latest.status.as_str() {
             "deployed" => (Health::Current, ""),
             "failed" => (Health::Failed, "RevisionFailed"),
@@ -144,8 +146,19 @@ impl Observed for HelmRelease {
 enum Source<'a> {
     /// A Description, with the Jobs that it has run.
     Description(&'a [JobRecord]),
-    /// A release, with its namespace.
-    Release(&'a str),
+    /// A release, with its namespace and revision.
+    Release(&'a str, u32),
+}
+
+impl Source<'_> {
+    /// Returns [`ObjectStatus::run`]. Each revision of a release creates its expired Jobs again.
+    fn run_of(self, listed: &Value) -> String {
+        match self {
+            _ if listed["kind"] != "Job" => String::new(),
+            Source::Description(_) => jobs::template_hash(listed),
+            Source::Release(_, revision) => revision.to_string(),
+        }
+    }
 }
 
 async fn read_objects(
@@ -171,7 +184,7 @@ async fn read_object(
     let mut id = Feed::of(listed);
     let path = match source {
         Source::Description(_) => resources.path(&id).ok(),
-        Source::Release(namespace) => {
+        Source::Release(namespace, _) => {
             let in_namespace = Feed { namespace: namespace.to_owned(), ..id.clone() };
             if id.namespace.is_empty() && resources.path(&in_namespace).is_ok() {
                 id = in_namespace;
@@ -191,13 +204,16 @@ async fn read_object(
     if is_expiring && ["Complete", "Failed"].iter().any(|name| is_condition_true(&live, name)) {
         live["metadata"]["deletionTimestamp"].take();
     }
+    let run = source.run_of(listed);
     if !live.is_null() {
         let wanted = desired(listed, &live, autoscalers::find(child, listed, &live).await);
-        return Ok(object_status(id, &wanted, &live, &read_health_context(child, &live).await?));
+        let status = object_status(id, &wanted, &live, &read_health_context(child, &live).await?);
+        // A Job that differs may still be that of an earlier template.
+        return Ok(if status.drift.is_empty() { ObjectStatus { run, ..status } } else { status });
     }
     let outcome = match source {
         Source::Description(records) => jobs::outcome_of_missing_job(records, listed, Timestamp::now()),
-        Source::Release(_) => {
+        Source::Release(..) => {
             (id.kind == "Job" && listed["spec"]["ttlSecondsAfterFinished"].is_number()).then_some(JobOutcome::Unknown)
         }
     };
@@ -205,7 +221,10 @@ async fn read_object(
         None => ObjectStatus::new(id, Health::NotFound, ""),
         Some(JobOutcome::Complete) => ObjectStatus::new(id, Health::Current, ""),
         Some(JobOutcome::Failed) => ObjectStatus::new(id, Health::Failed, "JobFailed"),
-        Some(JobOutcome::Unknown) => read_expired_job(child, id, earlier).await?,
+        Some(JobOutcome::Unknown) => {
+            let status = read_expired_job(child, id, &run, earlier).await?;
+            ObjectStatus { run, ..status }
+        }
     })
 }
 
@@ -218,11 +237,11 @@ async fn read_health_context(child: &Child, live: &Value) -> Result<HealthContex
     Ok(context)
 }
 
-async fn read_expired_job(child: &Child, job: Feed, earlier: LastObservation<'_>) -> Result<ObjectStatus> {
+async fn read_expired_job(child: &Child, job: Feed, run: &str, earlier: LastObservation<'_>) -> Result<ObjectStatus> {
     // A Job that this cluster has left to the synchronizer, alone or with its release, was the primary's to run.
     let is_last = |it: &&ObjectStatus| it.object == job || (it.is_left() && it.object.kind == RELEASE_KIND);
-    let last = earlier.objects.iter().find(is_last).map(|it| it.health);
-    if earlier.is_current && last.is_none_or(|last| last == Health::Current) {
+    let last = earlier.objects.iter().find(is_last);
+    if earlier.is_current && last.is_none_or(|last| last.health == Health::Current) {
         return Ok(succeeded_job_status(job));
     }
     if !is_dns_subdomain(&job.name) {
@@ -230,7 +249,7 @@ async fn read_expired_job(child: &Child, job: Feed, earlier: LastObservation<'_>
     }
     let selector = format!("source=job-controller,involvedObject.kind=Job,involvedObject.name={}", job.name);
     let path = format!("/api/v1/namespaces/{}/events?fieldSelector={selector}", job.namespace);
-    Ok(expired_job_status(job, &read_if_allowed(child, "list the events of a Job", &path).await?, last))
+    Ok(expired_job_status(job, run, &read_if_allowed(child, "list the events of a Job", &path).await?, last))
 }
 
 /// Returns null for an object that is missing, or that narrow `deployerRules` hide.

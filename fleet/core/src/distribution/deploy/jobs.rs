@@ -61,7 +61,8 @@ fn is_job(object: &Value) -> bool {
     object["apiVersion"] == "batch/v1" && object["kind"] == "Job"
 }
 
-fn template_hash(job: &Value) -> String {
+/// Identifies a run, because a Job runs once for each pod template.
+pub fn template_hash(job: &Value) -> String {
     hash(job["spec"]["template"].to_string())
 }
 

@@ -36,6 +36,9 @@ pub struct ObjectStatus {
     /// The cause of bad health, or of good health without a live object, in upper camel case.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// The run of a Job that this status describes: a hash of its template, or the revision of its release.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub run: String,
     /// The replica counts, if the object is a workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replica_status: Option<ReplicaStatus>,

@@ -11,16 +11,19 @@ const FAILURES: [&str; 5] =
 /// From this many events on, the controller combines them, and may drop the last one.
 const COMBINED_EVENTS: usize = 10;
 
-/// Decides by the list of the Job's `events`, which outlive it by an hour, and otherwise by its `last` observed health.
-pub fn expired_job_status(job: Feed, events: &Value, last: Option<Health>) -> ObjectStatus {
+/// Decides by the list of the Job's `events`, which outlive it by an hour, and otherwise by its `last` observed status.
+/// An earlier success counts only for the same `run`, or if the run was left to the primary.
+pub fn expired_job_status(job: Feed, run: &str, events: &Value, last: Option<&ObjectStatus>) -> ObjectStatus {
+    let has_failed = last.is_some_and(|last| last.health == Health::Failed);
+    let has_succeeded = last.is_some_and(|last| last.health == Health::Current && (last.run == run || last.is_left()));
     let reasons = reasons_of_last_run(events);
     // The controller's last event can follow the deletion.
     let awaits_last_event = (1..COMBINED_EVENTS).contains(&reasons.len());
     if reasons.contains(&"Completed") {
         succeeded_job_status(job)
-    } else if reasons.iter().any(|reason| FAILURES.contains(reason)) || last == Some(Health::Failed) {
+    } else if reasons.iter().any(|reason| FAILURES.contains(reason)) || has_failed {
         ObjectStatus::new(job, Health::Failed, "JobFailed")
-    } else if last == Some(Health::Current) && !awaits_last_event {
+    } else if has_succeeded && !awaits_last_event {
         succeeded_job_status(job)
     } else {
         ObjectStatus::new(job, Health::Unknown, "JobOutcomeUnknown")
@@ -68,7 +71,14 @@ mod tests {
                 json!({"metadata": {"name": format!("job.{run}")}, "involvedObject": {"uid": run}, "reason": reason})
             });
             let events = json!({"items": Vec::from_iter(events)});
-            assert_eq!(expired_job_status(Feed::default(), &events, last).health, expected, "{runs:?}");
+            let last = last.map(|health| ObjectStatus { health, run: "1".into(), ..ObjectStatus::default() });
+            assert_eq!(expired_job_status(Feed::default(), "1", &events, last.as_ref()).health, expected, "{runs:?}");
         }
+    }
+
+    #[test]
+    fn success_of_an_earlier_run_does_not_count() {
+        let last = ObjectStatus { run: "1".into(), ..succeeded_job_status(Feed::default()) };
+        assert_eq!(expired_job_status(Feed::default(), "2", &Value::Null, Some(&last)).health, Health::Unknown);
     }
 }

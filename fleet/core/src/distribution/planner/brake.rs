@@ -17,7 +17,7 @@ use crate::distribution::names::{APPROVE_UNINSTALL_ANNOTATION, hash};
 /// How long a started uninstallation counts toward the approval threshold. Also the longest delay that further
 /// deselections can cause.
 const WINDOW_MS: i64 = 60_000;
-/// Up to this many deselected clusters are uninstalled without an approval, if another one stays selected.
+/// Up to this many deselected clusters are uninstalled without an approval, if another installed one stays selected.
 const MAX_UNAPPROVED: usize = 3;
 
 /// Tracks the deselected clusters, keyed by dedicated namespace.
@@ -85,11 +85,11 @@ impl UninstallBrake {
             .map(|entry| entry.total)
             .min()
             .unwrap_or(0);
-        // A user who edits one ManagedCluster has named the cluster to uninstall from. A selector names none.
-        let is_one_named_cluster =
-            count == 1 && !deselected.iter().any(|namespace| selection.has_dropped(input.installed_in(namespace)));
-        let is_excessive =
-            (count > MAX_UNAPPROVED && count * 2 > total) || (selected.is_empty() && !is_one_named_cluster);
+        let is_most = count > MAX_UNAPPROVED && count * 2 > total;
+        let is_all = count > 1 && count >= total;
+        let is_mistyped = selected.is_empty()
+            && deselected.iter().any(|namespace| selection.has_dropped(input.installed_in(namespace)));
+        let is_excessive = is_most || is_all || is_mistyped;
         if input.settings.has_brake && (is_excessive || next.entries(State::Unapproved).next().is_some()) {
             let delayed = next.clusters.values_mut().filter(|entry| entry.state == State::Delayed);
             delayed.for_each(|entry| entry.state = State::Unapproved);

@@ -83,6 +83,16 @@ fn selector_that_matches_nothing_uninstalls_only_after_an_approval() {
 }
 
 #[test]
+fn selector_that_matches_only_another_cluster_needs_approval_unless_it_moves_one_installation() {
+    for (size, removed) in [(1, 1), (2, 0), (3, 0)] {
+        let mut s = fleet(size);
+        s.add_cluster("test").patch_cluster("test", json!({"metadata": {"labels": {"tier": "test"}}}));
+        s.patch_spec(json!({"subscribers": [{"clusterAffinity": {"matchLabels": {"tier": "test"}}}]}));
+        assert_eq!(s.settle().removed.len(), removed, "{size}");
+    }
+}
+
+#[test]
 fn uninstalls_count_toward_approval_threshold_for_60_seconds_across_restarts() {
     for (pause, removed) in [(55_000, 3), (61_000, 4)] {
         let mut s = fleet(6);

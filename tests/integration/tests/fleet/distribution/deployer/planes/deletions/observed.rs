@@ -50,7 +50,11 @@ pub async fn expired_jobs(case: Case<'_>) -> Result<()> {
     }
     refresh(case, &description, "1").await?;
     let expected = json!({"failed": "JobFailed", "running": "JobNotComplete"});
-    let is_expected = |stored: &Value| problems(&stored["status"]["observation"]) == expected;
+    let is_remembered = |object: &Value| object["reason"] == "JobComplete" && object["run"].is_string();
+    let is_expected = |stored: &Value| {
+        let observation = &stored["status"]["observation"];
+        problems(observation) == expected && observation["objects"].as_array().into_iter().flatten().any(is_remembered)
+    };
     case.fixture.child.await_object(&path(&description)?, is_expected).await.map(drop)
 }
 
