@@ -18,7 +18,7 @@ use crate::record::store;
 
 const PAUSE: Duration = Duration::from_secs(60);
 /// The pause after a failure or a finding. A starting API server has not created its objects yet.
-const SHORT_PAUSE: Duration = Duration::from_secs(5);
+const SHORT_PAUSE: Duration = Duration::from_secs(15);
 
 /// Keeps the record up to date until it is dropped.
 pub(super) async fn record(pair: Pair, scope: Arc<Scope>, encryption: Encryption, fence: Fence) {

@@ -66,7 +66,7 @@ pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
         report.warn(
             WarningId::StoredElsewhere.about(&[]),
             format!("--etcd-servers-overrides keeps resources out of the pair's etcd{}", names.unwrap_or_default()),
-            "move them to the main etcd, or give the synchronizer the rule `exclude RESOURCE` for each",
+            "move them to the main etcd. Except for pods and leases, the rule `exclude RESOURCE` accepts the loss",
         );
     }
     let record = &record.default_objects;

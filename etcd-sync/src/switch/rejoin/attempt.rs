@@ -7,7 +7,6 @@ use common_runtime::clock::now_ms;
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::provenance::LOCAL_KEYS_MAX;
 use etcd_sync_core::link::rejoining::{Rejoining, Resync, role_unchanged};
-use etcd_sync_core::link::saved::Reason;
 use etcd_sync_model::journal::{Details, Step, StepOutcome};
 use etcd_sync_model::role_change::RoleChange;
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -162,8 +161,7 @@ impl<'a> Attempt<'a> {
         let walked = rejoin.compare(clusters, planned.divergence, |one| {
             observe(one);
             if let Some(kv) = one.value_to_save() {
-                let is_discarded = terms.is_discard() && one.class != KeyClass::Dependent;
-                file.add(kv, if is_discarded { Reason::Discarded } else { one.reason_to_save(&planned.divergence) })?;
+                file.add(kv, one.reason_to_save(&planned.divergence, terms.is_discard()))?;
             } else if one.class == KeyClass::KeptLocal {
                 local_keys.push(Bytes::copy_from_slice(&one.key));
             }

@@ -282,7 +282,7 @@ async fn applications_in_default_need_a_decision_and_a_failover_names_them() -> 
 async fn resources_in_another_etcd_need_a_rule_and_a_failover_names_them() -> Result<()> {
     let mut pair = Pair::start().await?;
     let Link { primary, standby, .. } = &pair.link;
-    // The primary's pod shows the flag. The standby has no pod, but lacks the Services that its API server creates.
+    // The primary's pod shows the flag. The standby is k3s, whose Node shows it, and has no Services.
     let flag = "--etcd-servers-overrides=/events#https://192.0.2.2:2379,/secrets#https://192.0.2.3:2379";
     let pod = json!({"kind": "Pod", "spec": {"containers": [{"command": ["kube-apiserver", flag]}]}});
     primary.put("/registry/pods/kube-system/kube-apiserver-one", pod.to_string()).await?;
@@ -295,8 +295,13 @@ async fn resources_in_another_etcd_need_a_rule_and_a_failover_names_them() -> Re
         }
     }
     standby.delete("/registry/services/specs/default/own").await?;
+    let arguments =
+        json!(["server", "--kube-apiserver-arg", "etcd-servers-overrides=batch/jobs#https://192.0.2.4:2379"]);
+    let node = json!({"kind": "Node", "metadata": {"annotations": {"k3s.io/node-args": arguments.to_string()}}});
+    standby.put("/registry/minions/one", node.to_string()).await?;
+    standby.put("/registry/clusterroles/system:k3s-controller", json!({"metadata": {}}).to_string()).await?;
 
-    let rules = ["--rule=exclude secrets", "--rule=exclude services"];
+    let rules = ["--rule=exclude jobs", "--rule=exclude secrets", "--rule=exclude services"];
     for (flags, is_lost) in [(&[][..], true), (&rules, false), (&[], true)] {
         pair.synchronizer.terminate(WAIT_TIMEOUT).await?;
         pair.synchronizer = stream(&pair.link, flags).await?;
@@ -309,13 +314,13 @@ async fn resources_in_another_etcd_need_a_rule_and_a_failover_names_them() -> Re
         })
         .await?;
         let preflight = pair.link.run("preflight", flags).await?;
-        ensure!(preflight.contains_text("out of the pair's etcd: secrets, services") == is_lost, "{preflight:?}");
+        ensure!(preflight.contains_text("out of the pair's etcd: jobs, secrets, services") == is_lost, "{preflight:?}");
         ensure!(!preflight.contains_text("matches nothing on the primary: exclude secrets"), "{preflight:?}");
     }
 
     pair.link.primary.kill_all()?;
     let plan = pair.link.run("failover", &["--dry-run"]).await?;
-    ensure!(plan.contains_text("2 resources in another etcd, which is not copied secrets services"), "{plan:?}");
+    ensure!(plan.contains_text("3 resources in another etcd, which is not copied jobs secrets services"), "{plan:?}");
     Ok(())
 }
 

@@ -27,7 +27,7 @@ pub const NEVER_EMPTY: [(&str, &str); 9] = [
     ("services", "services/specs/default/"),
 ];
 
-/// These resources are never copied, but the guards read and write them.
+/// These resources are never copied, but the guards do not work without them. No rule accepts that.
 const GUARDED: [&str; 2] = ["leases", "pods"];
 
 /// The resources of either cluster that the pair needs, and cannot reach. It is stored only while there are some.
@@ -41,23 +41,23 @@ pub struct StoredElsewhere {
 crate::versioned_record!(StoredElsewhere, name: "list of the resources in another etcd", format: 1);
 
 impl StoredElsewhere {
-    /// Selects the resources that matter, unless a rule excludes them. Returns `None` if none remains.
+    /// Selects the resources that the guards need, and those that would be copied. Returns `None` if none remains.
     pub fn of(scope: &Scope, found: BTreeSet<&str>) -> Option<StoredElsewhere> {
         let is_local = |resource: &str| {
             let is_local_below = |prefix| {
                 let any_key = format!("{prefix}{}/name", directory("", resource));
                 scope.is_cluster_local(any_key.as_bytes())
             };
-            scope.kubernetes_prefixes().all(is_local_below) && !GUARDED.contains(&resource)
+            scope.kubernetes_prefixes().all(is_local_below)
         };
         let is_excluded = |resource: &str| scope.rules().iter().any(|rule| rule.excludes_resource(resource));
-        let needed = found.into_iter().filter(|resource| !is_local(resource) && !is_excluded(resource));
-        let resources = Vec::from_iter(needed.map(str::to_owned));
+        let is_needed = |resource: &&str| GUARDED.contains(resource) || !(is_local(resource) || is_excluded(resource));
+        let resources = Vec::from_iter(found.into_iter().filter(is_needed).map(str::to_owned));
         (!resources.is_empty()).then_some(StoredElsewhere { format: StoredElsewhere::FORMAT, resources })
     }
 }
 
-/// The resources that the flag moves. `settings` is an API server's command line, or kubeadm's configuration.
+/// The resources that the flag moves. `settings` is a command line, also as JSON, or kubeadm's configuration.
 ///
 /// The flag's entries have the form `GROUP/RESOURCE#SERVERS`. They affect only built-in resources, and `*` stands for
 /// all resources of a group.
@@ -85,6 +85,7 @@ mod tests {
             ("--etcd-servers-overrides=batch/*#https://a:1", "cronjobs jobs"),
             ("--etcd-servers-overrides=/leases#a:1,example.com/widgets#a:1,apiregistration.k8s.io/*#a:1", ""),
             ("extraArgs:\n  etcd-servers-overrides: \"coordination.k8s.io/leases#https://a:1\"\n", "leases"),
+            (r#"["server","--kube-apiserver-arg","etcd-servers-overrides=/secrets#https://a:1"]"#, "secrets"),
             ("extraArgs:\n- name: etcd-servers-overrides\n  value: /secrets#https://a:1\n", "secrets"),
         ] {
             assert_eq!(Vec::from_iter(overridden(settings)).join(" "), expected, "{settings}");
@@ -98,12 +99,13 @@ mod tests {
             (&[][..], Some("leases secrets services")),
             (&["exclude secrets namespace=shop", "exclude secrets label=a=b"], Some("leases secrets services")),
             (&["include secrets", "include * namespace=a", "exclude * namespace=*"], Some("leases secrets services")),
-            (&["exclude services", "exclude leases.coordination.k8s.io"], Some("secrets")),
-            (&["exclude services", "exclude leases", "exclude secrets"], None),
+            (&["exclude services", "exclude leases.coordination.k8s.io"], Some("leases secrets")),
+            (&["exclude services", "exclude leases", "exclude secrets"], Some("leases")),
         ] {
             let config = ScopeConfig { rules: rules.iter().map(|&rule| rule.into()).collect(), ..Default::default() };
             let record = StoredElsewhere::of(&Scope::new(&config).unwrap(), found.clone());
             assert_eq!(record.map(|record| record.resources.join(" ")).as_deref(), expected, "{rules:?}");
         }
+        assert_eq!(StoredElsewhere::of(&Scope::new(&ScopeConfig::default()).unwrap(), ["events"].into()), None);
     }
 }

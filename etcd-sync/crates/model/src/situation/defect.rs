@@ -66,7 +66,9 @@ impl Defect {
             Defect::TooManyHolds => {
                 format!("{standby} can hold only {HOLDS_MAX} Leases, so its other controllers can act on production")
             }
-            Defect::StoredElsewhere => format!("{standby} gets no objects of a resource in --etcd-servers-overrides"),
+            Defect::StoredElsewhere => {
+                format!("{standby} lacks the copies or guards of a resource in --etcd-servers-overrides")
+            }
             Defect::DefaultNamespace => {
                 format!("{standby} gets no workloads, claims or custom resources of the namespace default")
             }
@@ -94,8 +96,8 @@ impl Defect {
                 format!("Delete unused Leases on {primary}, or name those that are no elections with --run-controller")
             }
             Defect::StoredElsewhere => format!(
-                "Move the resource to the main etcd, or give the synchronizer that writes to {standby} the rule \
-                 `exclude RESOURCE`. `etcd-sync preflight` names it"
+                "Move the resource to the main etcd. `etcd-sync preflight` names it. Except for Pods and Leases, the \
+                 synchronizer that writes to {standby} can accept the loss with the rule `exclude RESOURCE`"
             ),
             Defect::DefaultNamespace => format!(
                 "Give the synchronizer that writes to {standby} --include-namespace default, or accept the loss with \

@@ -27,7 +27,7 @@ pub struct SavedValue {
 }
 
 impl SavedValue {
-    /// Whether a rejoin saved it as a precaution. Users have usually changed or deleted its key on purpose.
+    /// Whether a rejoin or a discard saved it as a precaution. Users have usually changed or deleted its key on purpose.
     pub fn is_older(&self) -> bool {
         self.origin.as_ref().is_some_and(|origin| origin.reason == Reason::Older)
     }

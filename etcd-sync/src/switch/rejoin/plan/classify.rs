@@ -168,9 +168,10 @@ impl ClassifiedKey {
         self.old.as_ref().filter(|_| self.class.is_lost())
     }
 
-    /// The reason why a rejoin saves that value.
-    pub fn reason_to_save(&self, divergence: &Divergence) -> Reason {
+    /// The reason why a rejoin or a discard saves that value.
+    pub fn reason_to_save(&self, divergence: &Divergence, is_discard: bool) -> Reason {
         match self.class {
+            KeyClass::Unreplicated { .. } | KeyClass::NeverActivated if is_discard => Reason::Discarded,
             KeyClass::Unreplicated { .. } if !divergence.is_known() => Reason::Unproved,
             KeyClass::Unreplicated { replaced: false, both: true, .. } => Reason::DeletedSince,
             KeyClass::OnlyOld if self.origin == Origin::Missed => Reason::NotReplicated,

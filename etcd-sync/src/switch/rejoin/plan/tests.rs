@@ -9,6 +9,7 @@ use etcd_sync_core::link::fixture;
 use etcd_sync_core::link::history::{HistoryComparison, KeyConflict, Witness};
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Role;
+use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
@@ -290,6 +291,20 @@ fn activation_is_no_write_of_the_new_primary() {
     assert_eq!(class(None, kv("a", 52, 52)), KeyClass::DeletedHere);
     assert_eq!(class(Some(kv("b", 5, 101)), kv("a", 52, 52)), changed(false));
     assert_eq!(class(Some(kv("b", 5, 101)), kv("c", 52, 60)), changed(true));
+}
+
+#[test]
+fn value_from_before_the_divergence_is_saved_as_older_by_both_commands() {
+    let written = KeyClass::Unreplicated { change: Change::Created, replaced: false, both: false };
+    for (class, expected) in [
+        (KeyClass::Replaced, [Reason::Older; 2]),
+        (KeyClass::OnlyOld, [Reason::Older; 2]),
+        (KeyClass::Dependent, [Reason::Dependent; 2]),
+        (written, [Reason::NotReplicated, Reason::Discarded]),
+    ] {
+        let one = ClassifiedKey { class, ..ClassifiedKey::default() };
+        assert_eq!([false, true].map(|is_discard| one.reason_to_save(&DIVERGENCE, is_discard)), expected);
+    }
 }
 
 #[test]
