@@ -50,7 +50,7 @@ async fn application_of_a_lost_cluster_returns_in_a_new_one() -> Result<()> {
     drop(lost);
 
     let shown = new.shell("etcd-sync rewind show --from snapshot.db --kind pv").await?;
-    ensure!(shown.stderr.contains("WARNING") && !shown.stdout.contains("WARNING"), "{shown:?}");
+    ensure!(shown.stderr.contains("--export") && !shown.stdout.contains("--export"), "{shown:?}");
     let restore = "etcd-sync rewind restore --from snapshot.db --namespace shop --accept-other-cluster \
                    --other-cluster-gone --credentials=restore --yes --snapshot-encryption-config lost.yaml";
     let with_keys = format!("{restore} --encryption-config {}", new.plane.encryption_file()?.display());
