@@ -87,7 +87,7 @@ impl UninstallBrake {
             .unwrap_or(0);
         let is_most = count > MAX_UNAPPROVED && count * 2 > total;
         let is_all = count > 1 && count >= total;
-        let is_mistyped = selected.is_empty()
+        let is_mistyped = selection.placement.is_empty()
             && deselected.iter().any(|namespace| selection.has_dropped(input.installed_in(namespace)));
         let is_excessive = is_most || is_all || is_mistyped;
         if input.settings.has_brake && (is_excessive || next.entries(State::Unapproved).next().is_some()) {
