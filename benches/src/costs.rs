@@ -8,6 +8,11 @@ const HEADER: &str = "Each cell has the usual shape, the large shape, and the ra
     | Job | Link | Seconds | Requests | Round trips | MB from the primary | MB from the standby | Peak MiB | Missed targets |\n\
     |---|---|---|---|---|---|---|---|---|\n";
 
+const SUMMARY_HEADER: &str = "The figures are those of the large shape. The second time is that of the raw client. \
+    Jobs below 0.1 s that miss no target are omitted.\n\n\
+    | Job | Seconds on loopback | Seconds on the slow link | Peak MiB | Missed on loopback | Missed on the slow link |\n\
+    |---|---|---|---|---|---|\n";
+
 const MEMORY_BYTES_MAX: u64 = 128 << 20;
 
 /// The factors by which the large shape may cost more than the usual shape.
@@ -119,8 +124,33 @@ impl Cost {
     }
 }
 
+/// The table of all figures, with a row for each job and link.
 pub fn table(rows: &[Row]) -> String {
     format!("{HEADER}{}", String::from_iter(rows.iter().map(Row::line)))
+}
+
+/// The table for a page, with a row for each job.
+pub fn summary(rows: &[Row]) -> String {
+    let jobs = rows.chunk_by(|first, second| first.job == second.job);
+    let lines = jobs.filter(|job| job.iter().any(Row::is_notable)).map(summary_line);
+    format!("{SUMMARY_HEADER}{}", String::from_iter(lines))
+}
+
+/// Combines the rows of one job.
+fn summary_line(rows: &[Row]) -> String {
+    let cell = |network: Network, text: fn(&Row) -> String| {
+        rows.iter().find(|row| row.network == network).map(text).unwrap_or_default()
+    };
+    let memory = rows.iter().filter_map(|row| row.large.rss_bytes).max();
+    let cells = [
+        rows[0].job.clone(),
+        cell(Network::Loopback, Row::seconds_beside_raw),
+        cell(Network::Slow, Row::seconds_beside_raw),
+        memory.map(|bytes| mib(bytes as f64)).unwrap_or_default(),
+        cell(Network::Loopback, Row::problems),
+        cell(Network::Slow, Row::problems),
+    ];
+    format!("| {} |\n", cells.join(" | "))
 }
 
 impl Row {
@@ -131,7 +161,6 @@ impl Row {
             Network::Loopback => String::new(),
             Network::Slow => cell(|cost| thousands(cost.round_trips)),
         };
-        let failures = self.failures();
         let cells = [
             self.job.clone(),
             self.network.name().to_owned(),
@@ -141,9 +170,24 @@ impl Row {
             cell(|cost| format!("{:.2}", cost.primary_bytes / 1e6)),
             cell(|cost| format!("{:.2}", cost.standby_bytes / 1e6)),
             Vec::from_iter(memory).join(" / "),
-            if failures.is_empty() { self.missed_targets() } else { failures }.join("; "),
+            self.problems(),
         ];
         format!("| {} |\n", cells.join(" | "))
+    }
+
+    fn is_notable(&self) -> bool {
+        self.large.cost.seconds >= TOLERANCE.seconds || !self.problems().is_empty()
+    }
+
+    fn seconds_beside_raw(&self) -> String {
+        format!("{:.2} / {:.2}", self.large.cost.seconds, self.raw.seconds)
+    }
+
+    /// Names the job's failures, or else its missed targets.
+    fn problems(&self) -> String {
+        let failures = self.failures();
+        let problems = if failures.is_empty() { self.missed_targets() } else { failures };
+        problems.join("; ")
     }
 
     fn failures(&self) -> Vec<String> {
@@ -205,5 +249,6 @@ mod tests {
         assert_eq!(row.missed_targets(), ["time to raw 2.0 > 1.5", "bytes to raw 10.0 > 1.2"]);
         row.large.outcome = Outcome::TimedOut;
         assert!(row.line().ends_with("| **timed out** on the large shape |\n"));
+        assert!(summary(&[row]).ends_with("| A |  | 10.00 / 5.00 | 128.0 |  | **timed out** on the large shape |\n"));
     }
 }

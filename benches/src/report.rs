@@ -86,12 +86,12 @@ impl Section {
 
     /// The benchmark's own output: all figures with their targets.
     pub fn text(&self) -> String {
-        self.table("Target", Figure::target_text)
+        self.table("Target", Figure::target_text, costs::table)
     }
 
     /// The same table for a page. Targets mean nothing to its readers, so it compares with the baseline instead.
     pub fn page(&self) -> String {
-        self.table("Comparison", Figure::comparison)
+        self.table("Comparison", Figure::comparison, costs::summary)
     }
 
     /// Table rows with the title and the main figures.
@@ -106,9 +106,9 @@ impl Section {
         self.figures.iter().find(|figure| figure.what == what)
     }
 
-    fn table(&self, column: &str, cell: fn(&Figure) -> String) -> String {
+    fn table(&self, column: &str, cell: fn(&Figure) -> String, cost_table: fn(&[costs::Row]) -> String) -> String {
         if !self.costs.is_empty() {
-            return format!("### {}\n\n{}\n", self.title, costs::table(&self.costs));
+            return format!("### {}\n\n{}\n", self.title, cost_table(&self.costs));
         }
         let rows = self.figures.iter().map(|it| format!("{} {} | {} |\n", it.cells(), cell(it), it.note));
         let header =
