@@ -13,7 +13,7 @@ use etcd_sync_harness::compare::{Difference, await_true, dump};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::data::Random;
 use etcd_sync_harness::etcd::{Cluster, ClusterOptions};
-use etcd_sync_harness::exact::{Keys, WAIT_TIMEOUT, default_scope, put_all, single};
+use etcd_sync_harness::exact::{Keys, WAIT_TIMEOUT, default_scope, delete_all, put_all, single};
 use etcd_sync_harness::link::{Link, config_keys, history, registry};
 use etcd_sync_harness::load::{Writer, WriterOptions};
 use etcd_sync_harness::tools::EtcdVersion;
@@ -28,6 +28,23 @@ async fn every_kind_of_change_is_replicated() -> Result<()> {
 #[tokio::test]
 async fn every_kind_of_change_is_replicated_on_etcd_3_5() -> Result<()> {
     changes_arrive(EtcdVersion::V3_5).await
+}
+
+#[tokio::test]
+async fn restart_needs_no_resync_if_the_newest_key_was_deleted_before_the_copy() -> Result<()> {
+    let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
+    let keys = config_keys(2);
+    put_all(&link.primary, &keys[..1]).await?;
+    put_all(&link.primary, &keys[1..]).await?;
+    delete_all(&link.primary.client(), &keys[1..]).await?;
+    start_streaming(&link).await?.terminate(WAIT_TIMEOUT).await?;
+
+    let daemon = start_streaming(&link).await?;
+    // The watch delivers this change after those of the deleted key.
+    link.primary.put(keys[0].clone(), "later").await?;
+    await_and_verify(&link).await?;
+    ensure!(!daemon.lines().iter().any(|line| line.contains("resync")), "{}", daemon.tail());
+    Ok(())
 }
 
 async fn changes_arrive(version: EtcdVersion) -> Result<()> {
@@ -228,6 +245,7 @@ async fn huge_revisions_are_replicated_completely() -> Result<()> {
 
 /// After a kill inside a revision, the daemon resumes at the exact offset.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn huge_revision_is_applied_once_despite_kill() -> Result<()> {
     const KEYS: usize = 5000;
     let link = Link::start(huge_primary(), single(EtcdVersion::V3_6)).await?;

@@ -6,10 +6,11 @@ mod dependents;
 mod name_conflicts;
 mod send;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, KeyValue, printable};
+use etcd_sync_core::etcd::kv::{Event, KeyValue, Revision, printable};
 use etcd_sync_core::link::approval::{Evidence, Topic};
 use etcd_sync_core::link::fence::{Fenced, other_role};
 use etcd_sync_core::link::finished::Finished;
@@ -175,13 +176,14 @@ impl Streaming {
         }
         let scope = Arc::clone(&shared.ctx.scope);
         let committed = shared.pipeline.last_commit_revision;
+        let deletions = self.redelivered_deletions(&events);
         self.brake.on_events_begin(&shared.ctx);
         for event in events {
             let revision = event.revision();
             let decision = decide(&scope, &event);
             if PrimaryRevision(revision) <= self.resumed_at {
                 if decision == Decision::InScope {
-                    self.on_redelivered_event(&event)?;
+                    self.on_redelivered_event(&event, &deletions)?;
                 }
                 continue;
             }
@@ -306,9 +308,16 @@ impl Streaming {
         self.tracker.progress(revision);
     }
 
+    /// The revision of each key's last deletion among the events up to the checkpoint.
+    fn redelivered_deletions(&self, events: &[Event]) -> HashMap<Bytes, Revision> {
+        let redelivered = events.iter().take_while(|event| PrimaryRevision(event.revision()) <= self.resumed_at);
+        let deletions = redelivered.filter(|event| matches!(event, Event::Delete { .. }));
+        deletions.map(|event| (event.key().clone(), event.revision())).collect()
+    }
+
     /// Handles an event in scope between the witness and the checkpoint. It was never applied here, so the history may
     /// differ.
-    fn on_redelivered_event(&self, event: &Event) -> Result<(), Ended> {
+    fn on_redelivered_event(&self, event: &Event, deletions: &HashMap<Bytes, Revision>) -> Result<(), Ended> {
         let revision = event.revision();
         let key = printable(event.key());
         match (self.witness_is_last, event) {
@@ -316,9 +325,10 @@ impl Streaming {
                 let evidence = Evidence::UnappliedChange { key, revision: PrimaryRevision(revision) };
                 Err(Ended::Refused(SessionRefusal::OtherHistory { evidence }))
             }
-            // The witness of a copy can be older than a deletion, which pages do not show. A put may have been filtered
-            // by content, so it causes only a resync.
+            // The witness of a copy can be older than a deleted key's changes, which pages do not show.
             (false, Event::Delete { .. }) => Ok(()),
+            (false, Event::Put(kv)) if deletions.get(&kv.key).is_some_and(|&deleted| deleted > revision) => Ok(()),
+            // A put may have been filtered by content, so it causes only a resync.
             (false, Event::Put(_)) => {
                 Err(Ended::resync("the primary delivered an unknown change that is older than the checkpoint"))
             }
