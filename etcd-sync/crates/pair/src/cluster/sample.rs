@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, prefix_end, successor};
-use etcd_sync_core::etcd::request::ReadRange;
+use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::object::object_key::resource_of;
 use etcd_sync_core::scope::Scope;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
@@ -58,19 +58,23 @@ pub async fn read_sample(
     let ranges = Vec::from_iter(parts(prefix).iter().flat_map(|part| part.without(&skipped)));
     let keys = first_keys(etcd, ranges, end_of, DIRECTORIES_MAX).await?;
     let resources: Vec<KeyRange> = keys.iter().filter_map(|key| range_of(key)).collect();
-    let samples = iter(resources).map(|range| sample_resource(etcd, range, scope, wanted));
+    let first_page = |range: &KeyRange| ReadRange { range: range.clone(), limit: PAGE, keys_only: false, revision: 0 };
+    let pages: Vec<Page> = etcd.read_many(resources.iter().map(first_page).collect()).try_collect().await?;
+    let samples = iter(resources.into_iter().zip(pages))
+        .map(|(range, page)| sample_resource(etcd, range, page.kvs, scope, wanted));
     let samples: Vec<Vec<KeyValue>> = samples.buffered(READERS).try_collect().await?;
     Ok(samples.into_iter().flatten().collect())
 }
 
+/// Continues after a resource's first `page`, if that is not enough.
 async fn sample_resource(
     etcd: &Etcd,
     whole: KeyRange,
+    mut page: Vec<KeyValue>,
     scope: &Scope,
     wanted: SampleTarget,
 ) -> Result<Vec<KeyValue>, Error> {
     let mut kept: Vec<KeyValue> = Vec::new();
-    let mut page = etcd.read(ReadRange { range: whole.clone(), limit: PAGE, keys_only: false, revision: 0 }).await?.kvs;
     // Prefetched values. A cluster-scoped resource has no namespaces to skip, so one request fetches all later pages.
     let mut prefetched = VecDeque::new();
     for attempt in 1.. {
