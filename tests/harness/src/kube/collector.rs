@@ -30,9 +30,14 @@ pub async fn ballast(pair: &KubePair, count: usize) -> Result<Vec<Value>> {
 
 /// Creates the CRDs, and waits until the garbage collector deletes orphans of both kinds.
 pub async fn prepare_garbage_collector(plane: &ControlPlane) -> Result<()> {
-    // Restart the controllers, because the garbage collector discovers kinds at startup, and then only every 30 s.
-    plane.kill_controllers()?;
     create_crds(plane.api()).await?;
+    restart_garbage_collector(plane).await
+}
+
+/// Like [`prepare_garbage_collector`], if the CRDs exist. The garbage collector discovers kinds at startup, and then only
+/// every 30 s.
+pub async fn restart_garbage_collector(plane: &ControlPlane) -> Result<()> {
+    plane.kill_controllers()?;
     plane.start_controllers()?;
     let mut absent = custom("Widget", SCRATCH_NAMESPACE, "absent", &[]);
     absent["metadata"]["uid"] = json!("00000000-0000-4000-8000-000000000000");

@@ -7,7 +7,9 @@ use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::run_command;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, default_scope};
 use etcd_sync_harness::kube::objects::{APPS, config_map, create_families, custom, namespace, owned_by};
-use etcd_sync_harness::kube::{ControlPlane, KubePair, PairOptions, path, prepare_garbage_collector};
+use etcd_sync_harness::kube::{
+    ControlPlane, KubePair, PairOptions, path, prepare_garbage_collector, restart_garbage_collector,
+};
 use etcd_sync_harness::process::GO_SAVE_CPU;
 use etcd_sync_harness::tools::{self, HelmVersion};
 use serde_json::json;
@@ -54,6 +56,8 @@ async fn deleted_namespace_returns_by_restore_and_by_failover() -> Result<()> {
         })
         .await?;
         pair.await_same(WAIT_TIMEOUT).await?;
+        // A standby has usually known its kinds for long. Until it watches them, its garbage collector sees no order.
+        restart_garbage_collector(&pair.standby).await?;
         let service = format!("/api/v1/namespaces/{APPS}/services/web");
         let (before, address) =
             (identities(&pair.primary).await?, primary.need(&service).await?["spec"]["clusterIP"].take());
