@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use etcd_client::{AlarmAction, AlarmType, Client, LeaseKeepAliveStream, LeaseKeeper};
+use etcd_client::{Client, LeaseKeepAliveStream, LeaseKeeper};
 use futures_util::future::BoxFuture;
 
 use crate::connection::{Connection, Method, Token};
@@ -102,18 +102,6 @@ impl Rpc for Status {
 
     fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
         transport.with_client(|mut client| async move { client.status().await })
-    }
-}
-
-/// Lists the alarms of all members.
-#[derive(Clone)]
-pub(crate) struct Alarm;
-
-impl Rpc for Alarm {
-    type Response = etcd_client::AlarmResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(|mut client| async move { client.alarm(AlarmAction::Get, AlarmType::None, None).await })
     }
 }
 
@@ -330,7 +318,6 @@ macro_rules! client_responses {
 }
 
 client_responses!(
-    AlarmResponse,
     AuthenticateResponse,
     HashKvResponse,
     LeaseGrantResponse,

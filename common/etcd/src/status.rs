@@ -4,17 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd_core::cluster_id::ClusterId;
-use etcd_client::AlarmType;
 use futures_util::future::join_all;
 
 use crate::cluster::{Etcd, Inner, STATUS};
-use crate::connection::Method;
 use crate::error::Error;
 use crate::pool::Member;
 use crate::rpc::{self, EtcdResponse};
 use crate::version::quota_bytes;
-
-const ALARM: Method = Method::new("the alarm list");
 
 /// The status that a member reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,12 +50,6 @@ impl Etcd {
             Some((member.url().to_owned(), status))
         });
         join_all(members).await.into_iter().flatten().collect()
-    }
-
-    /// Whether any member has raised the NOSPACE alarm, which blocks all writes.
-    pub async fn has_nospace_alarm(&self) -> Result<bool, Error> {
-        let response = self.inner.call(ALARM, rpc::Alarm, self.inner.request_timeout).await?;
-        Ok(response.alarms().iter().any(|member| member.alarm() == AlarmType::Nospace))
     }
 }
 

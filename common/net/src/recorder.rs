@@ -13,11 +13,11 @@ use rustls::{CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruc
 /// The servers with which a handshake is completed.
 #[derive(Debug)]
 pub enum AcceptedServers {
-    /// For connections that carry no credential.
+    /// All servers, for connections that carry no credential.
     Any,
-    /// Those whose own certificate has one of these [fingerprints](pem::fingerprint).
+    /// Servers whose own certificate has one of these [fingerprints](pem::fingerprint).
     Fingerprints(Vec<String>),
-    /// Those whose certificate is signed by one of these CAs, for any name.
+    /// Servers whose certificate is signed by one of these CAs, for any name.
     SignedBy(RootCertStore),
 }
 

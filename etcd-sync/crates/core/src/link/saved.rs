@@ -16,7 +16,7 @@ named_enum! {
     Reason::name {
         /// The value was written after the point of divergence.
         NotReplicated = "not-replicated",
-        /// It is not known whether the other cluster had the value.
+        /// The value may never have reached the other cluster.
         Unproved = "unproved",
         /// The value is older than the point of divergence, and the other cluster has another one or none.
         Older = "older",
