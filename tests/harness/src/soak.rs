@@ -1,6 +1,7 @@
 //! Selects short test runs for `make test-all` and long ones for `make soak`.
 //!
-//! A test that only repeats another with a different version or cipher is marked `#[ignore = "runs in make soak"]`.
+//! A test that repeats another with a different version, cipher or setup, or that needs minutes for a rare case, is marked
+//! `#[ignore = "runs in make soak"]`.
 
 use std::time::Duration;
 

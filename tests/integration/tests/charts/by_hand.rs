@@ -49,6 +49,7 @@ const RESTARTS: [&str; 3] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn manual_platform_failover_works_in_both_directions() -> Result<()> {
     let key = Key::new("people")?;
     let records = "global 1 IN A 10.0.0.1\n".to_owned();

@@ -13,6 +13,7 @@ use crate::helm::Helm;
 use crate::live::LiveCluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn new_encryption_key_on_node_reaches_pods_immediately() -> Result<()> {
     let sites = Sites::start().await?;
     let outcome = rotate_key(&sites).await;

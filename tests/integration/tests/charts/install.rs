@@ -22,6 +22,7 @@ async fn chart_and_plugin_install_on_the_default_release() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn helm_3_manages_a_release_on_an_older_kubernetes() -> Result<()> {
     let fixture = Fixture::start(KubernetesVersion::older()).await?;
     fixture.namespace(NAMESPACE, &json!({})).await?;

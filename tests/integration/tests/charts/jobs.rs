@@ -30,6 +30,7 @@ const MODULES: [(&str, &str); 3] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn cron_jobs_run_a_drill_and_renew_certificates() -> Result<()> {
     let (sites, helm) = (Sites::start().await?, Helm::new()?);
     let key = Key::new("drill-key")?;

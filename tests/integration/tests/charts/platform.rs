@@ -79,6 +79,7 @@ async fn fail_over_by_uninstalling(sites: &mut Sites) -> Result<()> {
 
 /// The charts before 0.6.0 have their configuration under the name of the second gate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn upgrade_replaces_an_earlier_charts_configuration_with_the_gate() -> Result<()> {
     let sites = Sites::start().await?;
     let outcome = upgrade_earlier_chart(&sites).await;

@@ -193,6 +193,7 @@ async fn simulate_image_pull_failure(sites: &Sites) -> Result<()> {
 
 /// With an administrator's token and the CA in a Cluster API Secret, no pod runs on the primary.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn token_bootstraps_credentials_from_a_cluster_api_secret_over_ipv6() -> Result<()> {
     let sites = Sites::at([VirtualIp::v6()?, VirtualIp::v6()?]).await?;
     let outcome = install_with_ca_key_in_secret(&sites).await;
@@ -250,6 +251,7 @@ async fn credentials_last_while_a_deployment_needs_them(sites: &Sites, standby: 
 
 /// The setup matches the platform: an administrator's token, a cluster created by Cluster API, and cert-manager.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn cert_manager_issues_the_certificate_where_it_is_installed() -> Result<()> {
     let sites = Sites::bare().await?;
     let outcome = install_with_cert_manager(&sites).await;

@@ -56,6 +56,7 @@ async fn write_backlog(
 /// etcd reads the whole backlog of a watch before it sends anything, so the watch is silent for longer than its usual
 /// timeout.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn watch_with_long_backlog_does_not_time_out() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::default()).await?;
     let start = write_backlog(&cluster, 500, 200_000, LARGE_TXN_OPS, 1_000).await? + 1;
@@ -129,6 +130,7 @@ async fn backlog_of_large_transactions_causes_resync() -> Result<()> {
 
 /// If the sample underestimates the backlog, streaming detects its real size.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn underestimated_backlog_causes_resync() -> Result<()> {
     let link = fall_behind(3 * RESYNC_BACKLOG_MIN as usize, SMALL_TXN_OPS).await?;
     write_backlog(&link.primary, 500, 50, 1, 50).await?;
@@ -172,6 +174,7 @@ async fn replication_catches_up_despite_oversized_watch_response() -> Result<()>
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn status_fails_while_a_backlog_makes_no_progress() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put(&config_keys(1)[0], "first").await?;

@@ -110,6 +110,7 @@ struct Rounds {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn link_converges_or_pauses_with_reason_after_each_fault() -> Result<()> {
     let seed = soak::seed()?;
     let standby = ClusterOptions { quota_bytes: Some(QUOTA_BYTES), ..ClusterOptions::default() };

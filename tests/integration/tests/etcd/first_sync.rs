@@ -143,6 +143,7 @@ async fn log_names_flag_of_wrong_password_or_ca() -> Result<()> {
 
 /// The primary compacts every second, and the copy takes several seconds.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn first_sync_finishes_despite_constant_compaction() -> Result<()> {
     const KEYS: usize = 30_000;
     let link = Link::start(single(EtcdVersion::V3_6), single(EtcdVersion::V3_6)).await?;

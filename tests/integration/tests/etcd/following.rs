@@ -36,6 +36,7 @@ async fn await_following(monitor: &Daemon) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn incremental_check_matches_full_check_after_random_changes() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     link.primary.put("/registry/namespaces/apps", "apps").await?;
@@ -175,6 +176,7 @@ async fn monitor_retains_value_differences_and_has_no_result_if_checkpoint_is_co
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn running_comparison_is_interrupted_when_a_copy_starts() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     put_all(&link.primary, &config_keys(3_000)).await?;

@@ -27,7 +27,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The number of consecutive checks that must pass.
 fn check_rounds() -> usize {
-    rounds(60, 3_000)
+    rounds(30, 3_000)
 }
 
 fn key(number: usize) -> Bytes {

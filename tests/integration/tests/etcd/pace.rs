@@ -93,6 +93,7 @@ fn table(bytes: [f64; 2], pace: f64) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn comparison_traffic_matches_docs_and_is_limited_to_a_quarter_of_bandwidth() -> Result<()> {
     let link = start_synchronized_link().await?;
     let endpoint = link.primary.endpoint(0);

@@ -112,6 +112,7 @@ fn config(secret: &str) -> String {
 
 /// Different keys have the same name, so only decryption reveals the mismatch.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn control_planes_with_different_keys_pause_until_the_key_is_fixed() -> Result<()> {
     let mut options = PairOptions::new();
     options.primary.encryption = Some(config(KEY_1));

@@ -216,6 +216,7 @@ async fn send_slowly(port: u16, first: &str, reads: bool) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn slow_clients_are_disconnected() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let (_link, _daemon, monitor) = start_with_monitor_token(folder.path(), &[]).await?;

@@ -42,6 +42,7 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 type ResourceVersions = BTreeMap<String, String>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn clients_survive_a_failover_and_the_switchover_back() -> Result<()> {
     let users = tempfile::NamedTempFile::new()?;
     std::fs::write(users.path(), format!("{TOKEN},admin,admin,system:masters\n"))?;

@@ -39,6 +39,7 @@ resources:
 ";
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn all_values_decrypt_and_decode_in_an_older_release() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions::default()).await?;
     let encryption = Some(PROVIDERS.to_owned());

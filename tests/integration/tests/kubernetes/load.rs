@@ -18,6 +18,7 @@ const UPTIME_SECONDS: std::ops::Range<usize> = 4..12;
 const FLAGS: [&str; 1] = ["--checkpoint-interval=500ms"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn clusters_converge_after_random_load() -> Result<()> {
     let time = soak::seconds(60, 300);
     let seed = soak::seed()?;

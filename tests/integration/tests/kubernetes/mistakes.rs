@@ -8,6 +8,7 @@ use etcd_sync_harness::sites::{API_PORT, ETCD_PORT, Sites};
 const TRIES: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn setup_mistakes_are_reported_with_their_cause() -> Result<()> {
     let sites = Sites::start().await?;
     let etcd = &sites.pair.link.primary;

@@ -18,6 +18,7 @@ use crate::fixture::{Fixture, Site, Sites};
 const SETTING: &str = "--workload-clusters";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn workload_clusters_survive_a_switchover_a_rejoin_and_a_failover() -> Result<()> {
     let fixture = Fixture::start().await?;
     let outcome = switch_and_fail_back(&fixture).await;

@@ -100,6 +100,7 @@ async fn await_read_back(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn standby_key_is_verified_before_and_after_a_rotation() -> Result<()> {
     let (pair, pod, _folder) = &pair(&[OLD], &[OLD]).await?;
     run_in_turn([
@@ -163,6 +164,7 @@ async fn first_sync_waits_until_standby_has_the_encryption_key() -> Result<()> {
 
 /// The operator skips the verification although the keys differ.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn unreadable_resources_are_reported_until_the_standby_can_read_them() -> Result<()> {
     let (pair, pod, _folder) = pair(&[NEW], &[]).await?;
     let daemon = daemon(&pair, &pod, &["--allow-unproved-encryption"])?;

@@ -96,6 +96,7 @@ fn assert_found((level, evidence): &(String, String), expected: &str, parts: &[&
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn preflight_checks_api_servers_and_machines() -> Result<()> {
     let mut options = PairOptions::new();
     (options.primary.encryption, options.standby.encryption) = (Some(encryption(KEY)), Some(encryption(KEY)));

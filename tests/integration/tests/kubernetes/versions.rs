@@ -13,6 +13,7 @@ use crate::workloads;
 const OWNERS: usize = 24;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn older_primary_replicates_to_newer_standby() -> Result<()> {
     check_mixed_versions(
         (KubernetesVersion::older(), EtcdVersion::V3_5),

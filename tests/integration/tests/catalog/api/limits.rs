@@ -148,6 +148,7 @@ async fn a_blocked_database_fills_the_queue_and_times_queries_out() -> Result<()
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn a_client_that_stops_reading_is_disconnected() -> Result<()> {
     let mut seed = Seed::new(Database::sqlite()?).await?;
     // The list must exceed what the sockets of both sides can buffer.

@@ -12,6 +12,7 @@ use super::fixture::{put_config_maps, start};
 use super::load::Load;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn rows_match_etcd_under_load_after_catalog_kills_and_compaction() -> Result<()> {
     let cluster = cluster_with_objects(ClusterOptions::default(), 150).await?;
     let check_flags = flags(&cluster, &[]);

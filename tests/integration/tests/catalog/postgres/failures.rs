@@ -20,6 +20,7 @@ use crate::feed::fixture::{cluster_with_objects, flags, put_config_maps};
 use crate::store::faults::Volume;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn feeds_reconnect_to_new_postgres_primary_after_database_failover() -> Result<()> {
     let (cluster, mut first) =
         tokio::try_join!(cluster_with_objects(ClusterOptions::default(), 20), Postgres::start())?;
@@ -63,6 +64,7 @@ async fn feeds_reconnect_to_new_postgres_primary_after_database_failover() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn full_database_volume_is_reported_as_cause_of_failure() -> Result<()> {
     let (cluster, server) = tokio::try_join!(cluster_with_objects(ClusterOptions::default(), 20), Postgres::start())?;
     let (volumes, folder) = ([Volume::mount("16m")?, Volume::mount("16m")?], tempfile::tempdir()?);

@@ -49,6 +49,7 @@ fn sample_size(kind: &str) -> usize {
 
 /// The objects are written to etcd, because the API would reject an old creation time and most states of a new object.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn tables_and_field_selectors_equal_those_of_the_api_server() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions::default()).await?;
     // The random objects are not valid, so nothing in the API server may act on them.

@@ -16,6 +16,7 @@ use crate::api::watch::lines::Lines;
 use crate::controller::site::{NAMESPACE, WAIT_TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn responses_use_requested_api_version() -> Result<()> {
     let mut fixture = Versions::start().await?;
     let results = [

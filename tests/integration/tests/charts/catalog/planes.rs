@@ -37,6 +37,7 @@ struct Installation<'a> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn catalog_installs_and_upgrades_with_each_storage_type() -> Result<()> {
     let mut options = PairOptions::new();
     options.standby.aggregation = true;

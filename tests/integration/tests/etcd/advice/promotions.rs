@@ -109,6 +109,7 @@ async fn refused_discard_advises_how_to_keep_the_only_copy_of_the_data() -> Resu
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn advice_recovers_reversed_link_after_its_primary_loses_data() -> Result<()> {
     let mut operator = start_with_trial_promotion().await?;
     keep_promoted(&mut operator, "two-primaries").await?;
@@ -132,6 +133,7 @@ async fn advice_recovers_reversed_link_after_its_primary_loses_data() -> Result<
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn advice_recovers_from_new_primary_restored_to_standby_snapshot() -> Result<()> {
     let mut operator = Operator::replicating().await?;
     operator.stop_synchronizer().await?;
@@ -154,6 +156,7 @@ async fn advice_recovers_from_new_primary_restored_to_standby_snapshot() -> Resu
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn latest_promotion_wins_despite_clock_skew() -> Result<()> {
     let mut operator = start_with_trial_promotion().await?;
     let (standby, key) = (&operator.link.standby, &operator.link.keys.promotion);

@@ -174,8 +174,9 @@ async fn check_script(case: Case, script: &str, switched: &BTreeSet<String>) -> 
 
 /// Defines one test for each layout, with the methods of its short form.
 macro_rules! layouts {
-    ($($name:ident: $layout:ident, [$($method:ident),*];)*) => {$(
+    ($($(#[$attribute:meta])* $name:ident: $layout:ident, [$($method:ident),*];)*) => {$(
         #[tokio::test]
+        $(#[$attribute])*
         async fn $name() -> Result<()> {
             check_layout(Layout::$layout, &[$(Method::$method),*]).await
         }
@@ -185,11 +186,14 @@ macro_rules! layouts {
 layouts! {
     plain: Plain, [Update, Command];
     new_family: NewFamily, [Update];
+    #[ignore = "runs in make soak"]
     cached_negative_answer: CachedNegativeAnswer, [Command];
     lagging_secondary: LaggingSecondary, [Update];
     stuck_secondary: StuckSecondary, [Update];
     unreachable_secondary: UnreachableSecondary, [Command];
+    #[ignore = "runs in make soak"]
     hidden_primary: HiddenPrimary, [Command];
+    #[ignore = "runs in make soak"]
     forwarded_updates: ForwardedUpdates, [Update];
     views: Views, [Update];
     other_view: OtherView, [Update];
@@ -201,11 +205,13 @@ layouts! {
     delegation: Delegation, [Command];
     delegation_ignored: DelegationIgnored, [Update];
     restricted_key: RestrictedKey, [Update];
+    #[ignore = "runs in make soak"]
     silent_resolver: SilentResolver, [Command];
     failing_resolver: FailingResolver, [Command];
     public_resolver: PublicResolver, [Update];
     no_resolver: NoResolver, [Update];
     dns64: Dns64, [Update];
+    #[ignore = "runs in make soak"]
     only_tcp: OnlyTcp, [Update];
     ignored_removal: IgnoredRemoval, [Command];
 }

@@ -13,6 +13,7 @@ use super::kill_point::{KillPoint, KillableSwitch};
 use super::*;
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn a_switchover_killed_at_every_step_completes_and_does_nothing_twice() -> Result<()> {
     let (link, _daemon) = start_caught_up_link().await?;
     killed_at_every_step(Switchover, &link).await?;

@@ -88,12 +88,14 @@ async fn on_a_host() -> Result<()> {
 
 /// The failover of a neglected pair, and a switchover that is reclaimed.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn on_a_host_with_follow_roles() -> Result<()> {
     live(Setup { follows_roles: true, in_pods: false, layout: Layout::OneMember }, 26_722, 2).await
 }
 
 /// A switchover and back, a restore of the saved values, and a failover.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn in_pods_on_both_clusters() -> Result<()> {
     live(Setup { follows_roles: false, in_pods: true, layout: Layout::OneMember }, 18_988, 3).await
 }
@@ -105,6 +107,7 @@ async fn in_a_pod_with_follow_roles() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn with_a_client_that_writes_large_values() -> Result<()> {
     const SWITCHES: usize = 12;
     let seed = soak::seed()?.wrapping_add(4_000);
@@ -129,6 +132,7 @@ async fn live_with_member_faults(setup: Setup, offset: u64, short: &[Step]) -> R
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn three_members_in_a_list() -> Result<()> {
     let short = [
         Step::FailMember { serving: false, member: 0, fault: Fault::SlowDisk },
@@ -155,6 +159,7 @@ async fn three_members_at_the_address_of_one() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn three_members_behind_a_load_balancer() -> Result<()> {
     let short = [
         Step::FailMember { serving: false, member: 1, fault: Fault::Learner },
@@ -170,6 +175,7 @@ async fn three_members_behind_a_load_balancer() -> Result<()> {
 
 /// The backup has the role of a primary, and the serving cluster's checkpoint names a cluster that no longer exists.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn standby_restored_from_the_backup_of_a_replaced_primary_rejoins() -> Result<()> {
     let switch = [Step::Switchover(Users::Move), Step::Reunite];
     let loss = [
@@ -189,6 +195,7 @@ async fn standby_restored_from_the_backup_of_a_replaced_primary_rejoins() -> Res
 
 /// The backup has the role of a standby, and its checkpoint names a cluster that no longer exists.
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn standby_restored_from_before_its_primary_was_replaced_follows_it() -> Result<()> {
     let steps = restore_standby_from_before(Fate::Replaced);
     take_steps(Setup { follows_roles: true, in_pods: false, layout: Layout::OneMember }, 0, &steps).await

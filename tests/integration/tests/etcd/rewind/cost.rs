@@ -78,6 +78,7 @@ fn saved_file(items: &[Item]) -> Result<tempfile::NamedTempFile> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn no_command_holds_all_deleted_values_in_memory() -> Result<()> {
     const RECORDS: usize = 960;
     const RECORD_BYTES: usize = 100_000;

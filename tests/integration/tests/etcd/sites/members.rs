@@ -68,6 +68,7 @@ async fn site_with_a_quorum_works_through_the_address_of_one_member() -> Result<
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn site_with_a_quorum_works_behind_a_load_balancer() -> Result<()> {
     let mut sites = Sites::start(three_with_tls(), ClusterOptions::default()).await?;
     let balancer = Haproxy::in_front_of(&sites.link.primary).await?;

@@ -108,6 +108,7 @@ impl ObservedPair {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn contact_of_the_monitor_ends_the_silence() -> Result<()> {
     let mut pair = ObservedPair::start(ClusterOptions::default()).await?;
     let monitor = Daemon::start_monitor("127.0.0.1", &pair.sites.flags, &[])?;
@@ -121,6 +122,7 @@ async fn contact_of_the_monitor_ends_the_silence() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn monitor_that_may_write_only_its_result_ends_the_silence() -> Result<()> {
     let mut pair = ObservedPair::start(ClusterOptions { auth: true, ..ClusterOptions::default() }).await?;
     let password = pair.sites.folder.path().join("password");
@@ -171,6 +173,7 @@ async fn contact_of_the_monitor_stops_an_activation() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn contact_of_the_monitor_stops_a_reclaim() -> Result<()> {
     let mut sites = Sites::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let mut address = VirtualIp::new();

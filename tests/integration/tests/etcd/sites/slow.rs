@@ -13,6 +13,7 @@ use etcd_sync_pair::Side;
 use super::{FAILOVER, Sites};
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn standby_with_a_slow_disk_is_promoted() -> Result<()> {
     let standby = ClusterOptions { no_fsync: false, ..ClusterOptions::default() };
     let sites = Sites::start(ClusterOptions::default(), standby).await?;

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::{deployment, object};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn an_autoscaler_acts_only_after_the_promotion() -> Result<()> {
     // Without controllers the primary keeps 10 replicas, as it would under load. The standby's controller wants 2.
     let mut options = PairOptions::new();

@@ -16,6 +16,7 @@ const NAMESPACE: &str = "deferred";
 const DEFER: &str = "--defer=cronjobs.batch";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn a_deferred_cron_job_runs_on_the_primary_only() -> Result<()> {
     let fixture = Fixture::start().await?;
     let outcome = fail_over_and_undo(&fixture).await;

@@ -28,6 +28,7 @@ const CONTESTED_INTERVAL: Duration = Duration::from_mins(5);
 const QUIET_PERIOD: Duration = Duration::from_secs(15);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn random_changes_on_the_standby_are_repaired() -> Result<()> {
     let time = soak::seconds(20, 300);
     let seed = soak::seed()?;

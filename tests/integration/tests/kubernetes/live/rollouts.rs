@@ -33,6 +33,7 @@ async fn rollouts_converge_on_a_newer_standby() -> Result<()> {
 
 /// Both clusters generate the same names with different UIDs, also for CronJobs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn rollouts_converge_on_a_standby_of_the_same_version() -> Result<()> {
     let (pair, _nodes, daemon) = start_synchronized_pair(KubernetesVersion::default()).await?;
     let outcome = run_concurrently([

@@ -14,6 +14,7 @@ const DEFER: &str = "--defer=records.dr.example.com,zones.dr.example.com";
 const ALLOW: &str = "--allow-reader=default/dns";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn own_programs_get_no_empty_list_and_can_detach_a_waiting_volume() -> Result<()> {
     let fixture = Fixture::start().await?;
     let outcome = Box::pin(run(&fixture)).await;

@@ -44,6 +44,7 @@ const MISTAKES: [Mistake; 7] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn printed_commands_undo_random_mistakes_and_leave_a_working_application() -> Result<()> {
     let link = Link::start(ClusterOptions::default(), ClusterOptions::default()).await?;
     let plane = ControlPlane::start("primary", &link.primary, PlaneOptions::default()).await?;

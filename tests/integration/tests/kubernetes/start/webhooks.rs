@@ -125,6 +125,7 @@ async fn run_cold_start(fixture: &Fixture) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn only_the_pod_that_crashes_without_its_sidecar_is_restarted() -> Result<()> {
     let fixture = Fixture::start().await?;
     let outcome = run_with_late_route(&fixture).await;
@@ -191,6 +192,7 @@ async fn run_with_late_route(fixture: &Fixture) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn failover_names_what_does_not_start_and_its_advice_works() -> Result<()> {
     let fixture = Fixture::start().await?;
     let outcome = run_with_faults(&fixture).await;

@@ -11,6 +11,7 @@ use crate::controller::site::{LEASE, Site, WAIT_TIMEOUT};
 const ELECTED: &str = "became the leader";
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn only_replica_holding_leader_lease_writes() -> Result<()> {
     let (site, postgres) = (Site::start().await?, Postgres::start().await?);
     site.install_crds().await?;

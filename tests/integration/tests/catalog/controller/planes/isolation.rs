@@ -15,6 +15,7 @@ use crate::controller::faulty::{FaultyServer, PRIVATE_TEXT};
 use crate::controller::site::{CLUSTERS, NAMESPACE, Site, WAIT_TIMEOUT, await_forgotten, encode, stored};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn faulty_pediaclusters_report_errors_without_affecting_healthy_ones() -> Result<()> {
     let site = Site::start().await?;
     site.install_crds().await?;

@@ -74,6 +74,7 @@ async fn too_many_differences_force_full_comparison() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn long_history_of_the_primary_is_not_read() -> Result<()> {
     const REVISIONS: usize = 20_001;
     const WRITES_AT_ONCE: usize = 64;

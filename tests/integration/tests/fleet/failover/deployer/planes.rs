@@ -16,6 +16,7 @@ struct Fleet {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn push_child_keeps_lost_write_through_failover_rejoin_and_switchover() -> Result<()> {
     Fleet::run(Mode::Push, Mode::Pull, Fleet::fail_over_and_switch_back).await
 }

@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 use self::parent::{Parent, TOKEN};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn link_status_appears_in_web_page_metrics_and_links_command() -> Result<()> {
     let mut parent = Parent::start().await?;
     assert!(parent.command(&[], 2).await?.starts_with("No links."));

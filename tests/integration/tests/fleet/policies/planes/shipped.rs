@@ -18,6 +18,7 @@ const REJECTED: &str = "Validated=False…401";
 const GATE: &str = "--feature-gates=SocketConnection=true";
 
 #[tokio::test]
+#[ignore = "runs in make soak"]
 async fn policies_import_clusters_that_kubectl_can_search() -> Result<()> {
     let f = &Fixture::start("run", &[]).await?;
     let spec = json!({"containers": [{"name": "web", "image": "web"}]});

@@ -21,6 +21,7 @@ use tokio::time::sleep;
 use self::pair::{Pair, request_timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn standby_replicates_through_tunnel_and_can_fail_over_while_tunnel_is_down() -> Result<()> {
     let mut pair = Pair::start().await?;
     let outcome = steps(&mut pair).await;

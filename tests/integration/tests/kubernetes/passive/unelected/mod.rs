@@ -45,6 +45,7 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 const OBSERVATION: Duration = Duration::from_secs(3);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn operator_without_election_acts_only_on_the_primary() -> Result<()> {
     let fixture = Fixture::start().await?;
     let sites = Sites { domain: false, settings: &["--defer=pools.dr.example.com"], ..fixture.sites() };

@@ -21,6 +21,7 @@ use crate::api::seed::{EDGE, Seed, object};
 const NAMESPACES: [&str; 4] = ["shop", "private", "empty", "hidden"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn tenant_is_authorized_correctly_with_few_access_reviews() -> Result<()> {
     let etcd = Cluster::start(ClusterOptions::default()).await?;
     let options = PlaneOptions { controllers: false, aggregation: true, ..PlaneOptions::default() };

@@ -12,6 +12,7 @@ use etcd_sync_harness::cases::{Case, run_concurrently};
 use fixture::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn deployer_matches_kubectl_apply_and_preserves_controller_owned_fields() -> Result<()> {
     let fixture = Fixture::start().await?;
     let cases = [

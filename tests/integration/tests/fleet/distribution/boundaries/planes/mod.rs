@@ -13,6 +13,7 @@ use etcd_sync_harness::kube::PlaneOptions;
 use crate::distribution::support::Parent;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn distribution_tolerates_unparsable_objects_and_respects_rbac_and_https_proxy() -> Result<()> {
     let options = PlaneOptions { controllers: false, addresses: vec![outbound::HOST.into()], ..Default::default() };
     let site = Arc::new(Site::start("parent", options).await?);

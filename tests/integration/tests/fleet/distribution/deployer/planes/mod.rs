@@ -13,6 +13,7 @@ use etcd_sync_harness::soak;
 use fixture::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn deployers_survive_failures_and_remove_only_what_they_own() -> Result<()> {
     let mut fixture = Fixture::start().await?;
     deployments(&mut fixture).await.context("in Pull mode")?;

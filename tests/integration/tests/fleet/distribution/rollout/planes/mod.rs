@@ -17,6 +17,7 @@ use self::standby::Standby;
 const MODES: [&[&str]; 3] = [&[], &["--cluster-sync-mode=Push", "--feature-gates=AppPusher=true"], &[]];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
 async fn three_cluster_api_clusters_register_and_install_the_synchronizer_chart() -> Result<()> {
     roll_out(Pods::AgentAndHook).await
 }

@@ -14,6 +14,7 @@ use anyhow::{Context, Result, ensure};
 use self::fixture::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn kubectl_plugin_manages_shadow_api_objects_and_proxies_to_child_clusters() -> Result<()> {
     let mut fixture = Fixture::start().await?;
     let results = [

@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use super::fixture::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "runs in make soak"]
 async fn deployer_keeps_objects_in_use_and_deletes_in_dependency_order() -> Result<()> {
     let fixture = Fixture::start().await?;
     fixture.parent.site.plane.start_controllers()?;
