@@ -25,7 +25,7 @@ use super::reader::VolumeReader;
 /// The time limit for the watch to reach a revision. A healthy one reports progress every second.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The primary's pods that use synchronized volumes. Dropping it ends its watch.
+/// The primary's pods that use synchronized or inline volumes. Dropping it ends its watch.
 pub struct PodFollower {
     known: Receiver<KnownPods>,
     /// It runs in the background, because a prompt blocks the command's own thread.
@@ -61,7 +61,7 @@ impl PodFollower {
         let ranges = [VOLUMES, PODS].map(|directory| scope.ranges_below(directory)).concat();
         let watch = primary.watch_ranges(&ranges, revision + 1).await;
         let reader = VolumeReader { scope, encryption };
-        let claims = reader.primary_claims(pair).await?;
+        let claims = reader.primary_claims(pair).await?.with_inline_volumes(scope);
         let pods = if let Some(census) = census {
             let (pods, taken) = reader.pods_and_census(&primary, &claims, revision).await?;
             census.get_or_init(|| taken);
@@ -129,7 +129,7 @@ impl Task {
                 let found = reader.pods_near(primary, claims, &bound).await?;
                 known.send_modify(|known| known.pods.0.extend(found.0));
             }
-        } else if is_in(PODS) && claims.is_near(scope, key) {
+        } else if is_in(PODS) {
             encryption.unwrap_keys(from_ref(stored)).await;
             known.send_modify(|known| known.pods.set(&encryption.keyring, claims, stored));
         }

@@ -79,9 +79,7 @@ impl VolumeReader<'_> {
         let mut census = PodCensus::new(self.scope.ranges_below(PODS), revision);
         let add = |pod: KeyValue| {
             census.add(keyring, &pod);
-            if claims.is_near(self.scope, &pod.key) {
-                pods.set(keyring, claims, &pod);
-            }
+            pods.set(keyring, claims, &pod);
         };
         self.for_each(etcd, self.scope.ranges_below(PODS), add).await?;
         Ok((pods, census))

@@ -9,6 +9,7 @@ mod tests;
 mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
@@ -33,6 +34,13 @@ const VOLUME_NAME: Path = Path("/name", &[1]);
 const CLAIM_NAME: Path = Path("/persistentVolumeClaim/claimName", &[2, 10, 1]);
 const EPHEMERAL: Path = Path("/ephemeral", &[2, 29]);
 
+/// The network storage that a pod can mount without a claim, each with its field `readOnly`.
+const INLINE_SOURCES: [(Path, Path); 3] = [
+    (Path("/nfs", &[2, 7]), Path("/readOnly", &[3])),
+    (Path("/iscsi", &[2, 8]), Path("/readOnly", &[6])),
+    (Path("/fc", &[2, 17]), Path("/readOnly", &[4])),
+];
+
 /// The label that a Deployment gives the pods of each ReplicaSet.
 const TEMPLATE_HASH_LABEL: &str = "pod-template-hash";
 
@@ -42,9 +50,16 @@ pub struct Claims {
     by_namespace: BTreeMap<String, BTreeSet<String>>,
     /// A volume could not be decoded, so it may be bound to any claim.
     includes_all: bool,
+    /// The scope of [`Claims::with_inline_volumes`].
+    inline: Option<Arc<Scope>>,
 }
 
 impl Claims {
+    /// Adds the inline volumes of the namespaces whose copied pods start at a promotion.
+    pub fn with_inline_volumes(self, scope: &Arc<Scope>) -> Claims {
+        Claims { inline: Some(Arc::clone(scope)), ..self }
+    }
+
     /// Adds the claim of a PersistentVolume, which must have its live key.
     pub fn add_volume(&mut self, keyring: &Keyring, volume: &KeyValue) {
         let Some(header) = content::header(keyring, volume) else {
@@ -58,7 +73,7 @@ impl Claims {
 
     /// The directories of all pods that may use these claims, relative to the Kubernetes prefix.
     pub fn pod_directories(&self) -> Vec<String> {
-        if self.includes_all {
+        if self.includes_all || self.inline.is_some() {
             return vec![PODS.to_owned()];
         }
         self.by_namespace.keys().map(|namespace| format!("{PODS}{namespace}/")).collect()
@@ -76,11 +91,20 @@ impl Claims {
         has_grown
     }
 
-    /// Whether the Pod with this key is in a namespace that may have one of these claims.
-    pub fn is_near(&self, scope: &Scope, key: &[u8]) -> bool {
-        scope
-            .prefix_and_namespace(key)
-            .is_some_and(|(_, name)| self.includes_all || self.by_namespace.contains_key(name))
+    /// Whether the inline volumes of the Pod with this key count.
+    fn includes_inline(&self, key: &[u8]) -> bool {
+        let Some(scope) = &self.inline else { return false };
+        scope.prefix_and_namespace(key).is_some_and(|(prefix, namespace)| scope.blocks_copies(prefix, namespace))
+    }
+
+    /// Whether a Pod that cannot be read may use one of the volumes.
+    fn may_be_used_by(&self, keyring: &Keyring, unreadable: &KeyValue) -> bool {
+        // Without inline volumes, only the namespaces of the claims are read.
+        let Some(scope) = &self.inline else { return true };
+        let KeyValue { key, value, .. } = unreadable;
+        self.includes_all
+            || scope.prefix_and_namespace(key).is_some_and(|(_, namespace)| self.by_namespace.contains_key(namespace))
+            || (self.includes_inline(key) && keyring.decrypt(key, value).is_err())
     }
 
     fn contains(&self, namespace: &str, claim: &str) -> bool {
@@ -113,10 +137,10 @@ impl PodsByKey {
     }
 }
 
-/// Adds a stored pod if it may use one of the claims now. A terminating pod counts, because it still runs.
+/// Adds a stored pod if it may use one of the volumes now. A terminating pod counts, because it still runs.
 fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
     let Some((header, fields)) = content::header(keyring, stored).zip(Fields::of(keyring, stored)) else {
-        found.incomplete = true;
+        found.incomplete |= claims.may_be_used_by(keyring, stored);
         return;
     };
     let node = fields.text(NODE_NAME);
@@ -126,7 +150,9 @@ fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &
     }
     let volumes = fields.all(VOLUMES);
     let mut used_claims = volumes.iter().filter_map(|volume| claim_name(&header.name, volume));
-    if used_claims.any(|claim| claims.contains(&header.namespace, &claim)) {
+    if used_claims.any(|claim| claims.contains(&header.namespace, &claim))
+        || (volumes.iter().any(is_writable_inline) && claims.includes_inline(&stored.key))
+    {
         found.pods.push(Pod {
             namespace: printable(header.namespace.as_bytes()),
             name: printable(header.name.as_bytes()),
@@ -154,6 +180,13 @@ fn owner_of(pod: &Header) -> PodOwner {
     } else {
         PodOwner::Workload
     }
+}
+
+/// Whether an entry in a pod's `spec.volumes` lets it write to one of the [`INLINE_SOURCES`].
+fn is_writable_inline(volume: &Fields) -> bool {
+    INLINE_SOURCES
+        .into_iter()
+        .any(|(source, read_only)| volume.all(source).iter().any(|source| source.number(read_only) != Some(1)))
 }
 
 /// The claim of an entry in a pod's `spec.volumes`. The claim of an ephemeral volume is named after the pod.

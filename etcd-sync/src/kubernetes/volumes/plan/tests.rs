@@ -1,3 +1,5 @@
+use etcd_sync_core::object::wire::Message;
+use etcd_sync_core::scope::ScopeConfig;
 use etcd_sync_model::recovery::object::key_value;
 use serde_json::{Value, json};
 
@@ -51,6 +53,51 @@ fn only_unfinished_pods_on_a_node_use_a_volume() {
         *pod.pointer_mut(pointer).unwrap() = value;
         assert_eq!(find(&[volume("data"), volume("db-scratch")], &[pod.clone()]).pods.len(), expected, "{pod}");
     }
+}
+
+/// Examines a Pod of a cluster without claims, as a switchover does.
+fn find_inline(namespace: &str, value: impl Into<Bytes>) -> VolumePods {
+    let claims = Claims::default().with_inline_volumes(&Arc::new(Scope::new(&ScopeConfig::default()).unwrap()));
+    assert_eq!(claims.pod_directories(), [PODS]);
+    let stored = key_value(&format!("/registry/pods/{namespace}/db").into(), &value.into());
+    let mut found = VolumePods::default();
+    add_pod(&mut found, &Keyring::none(), &claims, &stored);
+    found
+}
+
+#[test]
+fn writable_inline_volumes_count_in_copied_namespaces() {
+    for (namespace, volume, expected) in [
+        ("shop", json!({"nfs": {"server": "nas"}}), 1),
+        ("shop", json!({"iscsi": {"iqn": "disk", "readOnly": false}}), 1),
+        ("shop", json!({"fc": {"lun": 1}}), 1),
+        ("shop", json!({"nfs": {"server": "nas", "readOnly": true}}), 0),
+        ("shop", json!({"hostPath": {"path": "/data"}}), 0),
+        ("kube-system", json!({"nfs": {"server": "nas"}}), 0),
+    ] {
+        let mut pod = pod("db", None);
+        pod["spec"]["volumes"][0] = volume;
+        assert_eq!(find_inline(namespace, pod.to_string()).pods.len(), expected, "{namespace}: {pod}");
+    }
+}
+
+#[test]
+fn inline_volumes_are_found_in_protobuf() {
+    for (source_tag, read_only_tag) in [(7, 3), (8, 6), (17, 4)] {
+        for read_only in [0, 1] {
+            let source = Message::default().bytes(source_tag, Message::default().number(read_only_tag, read_only));
+            let volume = Message::default().bytes(1, "data").bytes(2, source);
+            let volume = Fields::Bytes(Bytes::copy_from_slice(volume.as_ref()));
+            assert_eq!(is_writable_inline(&volume), read_only == 0, "{source_tag}");
+        }
+    }
+}
+
+#[test]
+fn encrypted_pods_of_copied_namespaces_may_have_inline_volumes() {
+    let encrypted = "k8s:enc:aescbc:v1:key1:0123456789abcdef0123456789abcdef";
+    assert!(find_inline("shop", encrypted).incomplete);
+    assert!(find_inline("kube-system", encrypted).is_empty());
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub fn stop_instructions(found: &VolumePods, primary: &Site) -> String {
     text.extend(delete_commands(owned_by(PodOwner::Workload)).iter().map(command));
     if found.incomplete {
         text += &paragraph(&format!(
-            "Some pods{on_primary} could not be read. Find those that use a claim, and delete them too."
+            "Some pods{on_primary} could not be read. Delete those with a claim or network storage too."
         ));
     }
     let without_owner = delete_commands(owned_by(PodOwner::None));

@@ -116,6 +116,17 @@ async fn unattended_switchover_promotes_only_after_the_pods_are_deleted() -> Res
         ensure!(role(&link.standby, &link).await? == "standby" && journal(&link).await?.len() == runs, "{output:?}");
     }
     link.primary.delete(POD).await?;
+
+    // This namespace has no claim.
+    let inline = "/registry/pods/files/share";
+    let pod = json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "files", "name": "share"},
+        "spec": {"nodeName": "n1", "volumes": [{"name": "data", "nfs": {"server": "nas", "path": "/"}}]},
+    });
+    link.primary.put(inline, pod.to_string()).await?;
+    let output = run(&link, "switchover", folder.path(), &["--yes", STOP]).await?;
+    ensure!(output.code == Some(1) && output.contains_text("kubectl -n files delete pod share"), "{output:?}");
+    link.primary.delete(inline).await?;
     let output = run(&link, "switchover", folder.path(), &["--yes", STOP]).await?;
     ensure!(output.is_complete() && !output.contains_text("Stop these pods"), "{output:?}");
     Ok(())
