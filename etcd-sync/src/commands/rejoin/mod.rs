@@ -4,9 +4,10 @@ pub mod flags;
 pub mod plan;
 mod steps;
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use etcd_sync_config::Config;
-use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::side::Direction;
 use etcd_sync_pair::cluster::listing::leased_keys;
 use etcd_sync_pair::compare::verdict::remove_arrived;
@@ -21,6 +22,10 @@ use crate::output::{Answers, CommandOutcome, Decision, Ending, refuse};
 use crate::switch::PreparedRun;
 use crate::switch::rejoin::plan::{StartingPoint, Terms};
 use crate::switch::rejoin::{Rejoin, Report, read_clusters};
+use crate::switch::steps::leases::{self, Locks};
+
+/// The time limit for the old primary's leases. Each one is renewed, abandoned or too long after about half of it.
+const LEASES_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Saves the old primary's differing values, makes it a standby, copies the new primary's data, and compares both.
 /// `config` must have the direction of the rejoin. Exits with code 1 after a refusal, or if the result is incomplete.
@@ -66,12 +71,12 @@ impl Operation for RejoinCommand<'_> {
                 && !rejoin.has_data(&pair.standby).await.context("the old primary cannot be read")?,
             guards: guards.context("the guards cannot be read")?,
             writes: WritesOfBoth::default(),
-            leased: LeasedKeys::default(),
+            locks: Locks::default(),
             state,
         };
         // The keys are read only for a rejoin that has work to do, and may do it.
         let Ok(StartingPoint::Diverged(divergence)) = facts.start(args) else { return Ok((facts, prepared)) };
-        let RejoinFacts { state, writes, leased, .. } = &mut facts;
+        let RejoinFacts { state, writes, locks, .. } = &mut facts;
         state.preflight = rejoin.read_preflight().await?;
         if state.preflight.is_none() {
             let compare = rejoin.compare(&state.clusters, divergence, |key| {
@@ -81,7 +86,8 @@ impl Operation for RejoinCommand<'_> {
             let changes = Box::pin(rejoin.read_changes(state, compare)).await?;
             state.changes = Some(changes);
             let found = leased_keys(&pair.standby, &config.scope, config.scope.plain_ranges()).await;
-            *leased = LeasedKeys::of(&found.context("the old primary cannot be read")?);
+            let keys = leases::unreviewed(found.context("the old primary cannot be read")?, &config.reviewed);
+            *locks = Box::pin(leases::await_abandoned(&pair.standby, &keys, LEASES_TIMEOUT, true)).await?;
         }
         Ok((facts, prepared))
     }

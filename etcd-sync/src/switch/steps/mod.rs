@@ -5,7 +5,7 @@ mod compare;
 mod demote;
 mod dns;
 mod drain;
-mod leases;
+pub mod leases;
 mod port;
 mod promote;
 mod repair;

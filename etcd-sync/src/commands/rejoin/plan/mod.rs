@@ -7,7 +7,6 @@ mod switched;
 mod text;
 
 use anyhow::Result;
-use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Promotion;
 use etcd_sync_core::link::state::Phase;
@@ -22,6 +21,7 @@ use crate::output::{Answers, Decision, Next, OnRefusal, Question, Stop, palette,
 use crate::switch::plan::run_report;
 use crate::switch::rejoin::plan::{Clusters, Differences, Divergence, StartingPoint, planned_steps};
 use crate::switch::rejoin::{PairState, Report};
+use crate::switch::steps::leases::Locks;
 
 pub use self::contest::{WritesOfBoth, is_promoted_loser};
 pub use self::refusal::RejoinRefusal;
@@ -47,8 +47,8 @@ pub struct RejoinFacts {
     /// The monitor's last comparison, if the new primary is still a standby.
     pub last_check: Option<Comparison>,
     pub writes: WritesOfBoth,
-    /// The old primary's plain keys with a lease.
-    pub leased: LeasedKeys,
+    /// The old primary's plain keys whose applications may still run.
+    pub locks: Locks,
 }
 
 /// Adds the fields that only the document of a rejoin has.
@@ -123,7 +123,13 @@ impl RejoinFacts {
         let view = PlanView::new(self, &changes.differences, args.loser.is_some());
         report.plan = Some(to_json(view.json()));
         text.push(state.history_text() + &view.text(args.limit, palette()) + &run_report::plan_text(&run));
-        text.push(text::leases_note(&self.leased));
+        if self.locks.is_renewed {
+            return Stop::refuse(RejoinRefusal::RenewedLeases {
+                site: old.site.clone(),
+                keys: self.locks.keys.clone(),
+            });
+        }
+        text.push(text::leases_note(&self.locks.keys));
         state.check_consequences(changes, text)?;
         let question = Question::for_keys(changes.differences.to_save(), "rejoin");
         Ok(Next::Confirm(question.changing(old.label(), &changes.differences.loss_text(new.label()))))

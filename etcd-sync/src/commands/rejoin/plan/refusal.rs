@@ -2,6 +2,7 @@
 
 use common_text::{UnixMs, moment};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
+use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::promotion::Objection;
 use etcd_sync_model::situation::Obstacle;
@@ -76,6 +77,13 @@ pub enum RejoinRefusal {
          be the loser"
     )]
     WrongLoser { name: String, old: String },
+    #[error(
+        "an application still renews the leases of these keys on {}: {keys}. It would find the new primary's keys \
+         there, and may act on them. Stop it or move it, and run this command again. If that is harmless, pass \
+         --reviewed locks[:KEY]",
+        site.or("the old primary")
+    )]
+    RenewedLeases { site: Site, keys: LeasedKeys },
     #[error(transparent)]
     Pair(#[from] PairRefusal),
 }

@@ -1,5 +1,6 @@
 use common_text::UnixMs;
 use common_text::style::Palette;
+use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::reclaim::{Reclaim, StoredReclaim};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
@@ -34,7 +35,7 @@ fn facts(old: Cluster, new: Cluster) -> RejoinFacts {
         guards: GuardStatus::default(),
         last_check: None,
         writes: WritesOfBoth::default(),
-        leased: LeasedKeys::default(),
+        locks: Locks::default(),
     }
 }
 
@@ -218,6 +219,17 @@ fn nothing_is_promoted_for_a_rejoin_that_would_be_refused() {
         let refusal = decided(&facts, &["--already-switched"], &Answer::Yes).unwrap_err();
         assert!(refusal.contains(expected), "{refusal}");
     }
+}
+
+#[test]
+fn only_a_renewed_lease_of_the_old_primary_stops_a_rejoin() {
+    let decide = |is_renewed| {
+        let locks = Locks { keys: LeasedKeys::of([&"/db/leader".into()]), is_renewed };
+        decided(&RejoinFacts { locks, ..switched_by_hand() }, &["--already-switched"], &Answer::Yes)
+    };
+    assert_eq!(decide(false), with_promotion());
+    let refusal = decide(true).unwrap_err();
+    assert!(refusal.contains("/db/leader") && refusal.contains("--reviewed locks"), "{refusal}");
 }
 
 fn leader() -> Candidate {

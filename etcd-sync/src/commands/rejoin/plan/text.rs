@@ -141,7 +141,8 @@ pub fn divergence_outcome(found: &Differences) -> StepOutcome {
     StepOutcome::done(details, message)
 }
 
-/// The note on leased keys. It is no refusal, because a restarted etcd gives every lease its full time again.
+/// The note on leases that are too long to wait for. It is no refusal, because a restarted etcd gives every lease its
+/// full time again.
 pub fn leases_note(leased: &LeasedKeys) -> String {
     let note = format!(
         "The old primary has keys with a lease: {leased}. If their application still uses this etcd, it will find the \

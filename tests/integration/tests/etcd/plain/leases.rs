@@ -103,6 +103,14 @@ async fn unattended_switchover_promotes_beside_a_renewed_lease_only_if_that_is_a
     let output = switchover(&flags).await?;
     let (_, tasks) = output.stdout.split_once("NOW").with_context(|| format!("{output:?}"))?;
     ensure!(output.code == Some(3) && tasks.contains(LOCK) && output.contains_text("may still hold"), "{output:?}");
+
+    // The application would find the new primary's keys after a rejoin.
+    for (flags, is_refused) in [(&["--yes"][..], true), (&["--dry-run", "--reviewed=locks"], false)] {
+        let flags = [&SHOP[..], flags].concat();
+        let output = while_renewed(&link.primary, &lease, link.run("rejoin", &flags)).await?;
+        ensure!(output.contains_text("still renews") == is_refused, "{output:?}");
+        ensure!(output.code == Some(i32::from(is_refused)), "{output:?}");
+    }
     Ok(())
 }
 
