@@ -41,9 +41,10 @@ async fn update(
     encryption: &Encryption,
     fence: &Fence,
 ) -> Result<Option<StoredElsewhere>, Error> {
-    let mut found = resources(primary, scope, encryption).await?;
-    // The standby's API servers would not see the copies of such a resource.
-    found.extend(resources(standby, scope, encryption).await?);
+    // The standby counts too, because its API servers would not see the copies of such a resource.
+    let (mut found, on_standby) =
+        tokio::try_join!(resources(primary, scope, encryption), resources(standby, scope, encryption))?;
+    found.extend(on_standby);
     let record = StoredElsewhere::of(scope, found);
     store(standby, fence, &keys.stored_elsewhere, record.as_ref().map(StoredElsewhere::encode)).await?;
     Ok(record)
