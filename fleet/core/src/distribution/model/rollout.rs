@@ -59,7 +59,7 @@ pub enum RolloutPhase {
     Progressing,
     /// A user has paused the rollout.
     Paused,
-    /// A cluster has failed or timed out.
+    /// A cluster has failed or timed out, or a stage has no cluster.
     Stopped,
     /// Every cluster has the current version.
     Complete,

@@ -177,10 +177,11 @@ impl Rollout {
         }
     }
 
-    /// The first stage with a cluster that the later ones wait for.
+    /// The first stage that the later ones wait for.
     fn current_stage(&self, step: &Step) -> Option<usize> {
         let awaited = step.members.iter().filter(|it| !self.is_updated(it) && !self.skipped.contains_key(it.namespace));
-        awaited.map(|member| member.stage).min()
+        let stage = awaited.map(|member| member.stage).min()?;
+        Some(step.empty_stage_before(stage).unwrap_or(stage))
     }
 
     /// Whether a cluster has the current version, and the rollout does not wait for it.
@@ -215,6 +216,11 @@ impl Skip {
 }
 
 impl Step<'_> {
+    /// The first earlier stage without a cluster. It never passes, because its selector may be mistyped.
+    fn empty_stage_before(&self, stage: usize) -> Option<usize> {
+        (0..stage).find(|&earlier| self.members.iter().all(|member| member.stage != earlier))
+    }
+
     /// A hash of the wanted versions of all clusters but one.
     fn other_versions(&self, except: &Member) -> String {
         let others = self.members.iter().filter(|member| member.namespace != except.namespace);

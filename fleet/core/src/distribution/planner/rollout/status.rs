@@ -28,6 +28,14 @@ impl Rollout {
                 let clusters = count(step.members.len() as u64, "cluster");
                 (RolloutPhase::Complete, format!("the current version is in {clusters}"))
             }
+            (None, Some(member))
+                if !self.allows(member)
+                    && let Some(stage) = step.empty_stage_before(member.stage) =>
+            {
+                let name = &step.strategy.stages[stage].name;
+                let advice = "correct its clusterAffinity or the clusters' labels and taints, or remove the stage";
+                (RolloutPhase::Stopped, format!("the stage {name} has no cluster to test the change; {advice}"))
+            }
             (None, Some(_)) if is_paused(step.subscription) => {
                 (RolloutPhase::Paused, format!("no further cluster changes until you run {}", resume_command(step, "")))
             }

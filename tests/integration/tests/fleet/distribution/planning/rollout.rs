@@ -113,7 +113,26 @@ fn deselecting_the_failed_cluster_or_losing_the_record_does_not_continue_the_rol
     lost.remove_without_finalizers(["Secret", "default", &record("app")]).restart().settle();
     assert_eq!((lost.images().as_str(), lost.rollout("phase")), ("v1 v1 v1 broken", "Stopped"));
     assert_eq!(s.taint("d", Some("NoExecute")).settle().images(), "v1 v1 v1 -");
-    assert_eq!(s.set_image("v3").settle().resume(RETRY_ANNOTATION).settle().images(), "v3 v3 v3 -");
+    s.set_image("v3").patch_spec(json!({"rollout": {"stages": []}})).settle();
+    assert_eq!(s.resume(RETRY_ANNOTATION).settle().images(), "v3 v3 v3 -");
+}
+
+#[test]
+fn stage_without_clusters_stops_the_later_ones_until_it_is_corrected() {
+    let stages = |clusters: &[&str]| {
+        let stages = clusters.iter().map(|&name| with(&named(&[name]), json!({"name": name})));
+        json!({"rollout": {"stages": Vec::from_iter(stages)}})
+    };
+    for (clusters, images) in [(["typo", "d"], "v1 v1 v1 v1"), (["d", "typo"], "v1 v1 v1 v2")] {
+        let mut s = deployed(json!({}));
+        assert_eq!(s.patch_spec(stages(&clusters)).settle().rollout("phase"), "Complete");
+        assert_eq!((s.set_image("v2").settle().images().as_str(), s.rollout("phase")), (images, "Stopped"));
+        assert!(s.reason(SUBSCRIPTION).contains("the stage typo has no cluster"), "{}", s.reason(SUBSCRIPTION));
+        assert_eq!(s.clone().set_image("v1").settle().rollout("phase"), "Complete");
+        assert_eq!(s.patch_spec(stages(&["d"])).settle().images(), "v2 v2 v2 v2");
+    }
+    let mut s = deployed(stages(&["a", "b", "c", "d", "unused"])["rollout"].clone());
+    assert_eq!(s.set_image("v2").settle().rollout("phase"), "Complete");
 }
 
 #[test]
@@ -249,11 +268,11 @@ fn random_rollouts_with_crashes_keep_their_order_and_limits() -> Result<()> {
     let (first, clusters) = (soak::seed()?, ["a", "b", "c", "d", "e", "f"]);
     for seed in (0..soak::rounds(8, 500) as u64).map(|round| first.wrapping_add(round)) {
         let mut random = Random::new(seed);
-        let (stage_of, limits) = (clusters.map(|_| random.range(0..3)), [0; 3].map(|_| random.range(1..4)));
+        let (mut stage_of, limits) = (clusters.map(|_| random.range(0..3)), [0; 3].map(|_| random.range(1..4)));
+        // An empty stage would stop the rollout.
+        (stage_of[4], stage_of[1]) = (0, 1);
         let stage = |stage: usize| {
-            let names = Vec::from_iter(
-                (0..6).filter(|&index| stage_of[index] == stage).map(|index| clusters[index]).chain(["none"]),
-            );
+            let names = Vec::from_iter((0..6).filter(|&index| stage_of[index] == stage).map(|index| clusters[index]));
             with(&named(&names), json!({"name": stage.to_string(), "maxConcurrent": limits[stage]}))
         };
         let mut s = Simulation::with_workload(&clusters, 1, json!({}));
