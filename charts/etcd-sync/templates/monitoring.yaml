@@ -19,10 +19,12 @@ spec:
     - port: http
       path: /metrics
       interval: 30s
-      {{- if and (eq $app "etcd-sync-monitor") $.Values.monitor.tlsSecret }}
+      {{- with and (eq $app "etcd-sync-monitor") $.Values.monitor.tlsSecret }}
       scheme: https
-      # Prometheus scrapes the pod's IP address, which is not in the certificate.
-      tlsConfig: {insecureSkipVerify: true}
+      tlsConfig:
+        # Prometheus trusts the certificate itself, because the Secret may have no ca.crt.
+        ca: {secret: {name: {{ quote . }}, key: tls.crt}}
+        serverName: {{ $app }}.{{ $.Release.Namespace }}.svc
       {{- end }}
       {{- with and (eq $app "etcd-sync-monitor") $.Values.monitor.tokenSecret }}
       authorization:

@@ -88,8 +88,12 @@ fn monitor_tls_secret_enables_https() -> Result<()> {
     }
     let ports = &object(&objects, "Service", "etcd-sync-monitor")?["spec"]["ports"];
     ensure!(ports[0]["port"] == 80 && ports[1]["port"] == 443, "{ports}");
-    let scheme = |app| anyhow::Ok(object(&objects, "ServiceMonitor", app)?["spec"]["endpoints"][0]["scheme"].clone());
-    ensure!(scheme("etcd-sync-monitor")? == "https" && scheme("etcd-sync")?.is_null());
+    let endpoint = |app| anyhow::Ok(object(&objects, "ServiceMonitor", app)?["spec"]["endpoints"][0].clone());
+    ensure!(endpoint("etcd-sync-monitor")?["scheme"] == "https" && endpoint("etcd-sync")?["scheme"].is_null());
+    let verified = serde_json::json!({
+        "ca": {"secret": {"name": "web", "key": "tls.crt"}}, "serverName": "etcd-sync-monitor.cpaas-system.svc",
+    });
+    assert_eq!(endpoint("etcd-sync-monitor")?["tlsConfig"], verified);
     ensure!(
         mounted_secret_name(&template(object(&objects, "Deployment", "etcd-sync")?)["spec"], "monitor-tls/tls.crt")
             .is_err()
