@@ -1,10 +1,11 @@
 //! Resolves a Subscription's feeds to objects, once for all clusters.
 
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::chart_edit::ChartEdit;
 use super::input::{Input, Metadata, Source, Stored};
 use super::problem::Problem;
+use super::spec_edit::SpecEdit;
 use crate::distribution::deploy::objects::MAX_TRACKED;
 use crate::distribution::model::{Deployer, Feed, OverrideSpec, Raw};
 use crate::distribution::names::{self, MAX_MANIFEST_BYTES};
@@ -32,7 +33,7 @@ pub struct ResolvedFeed<'a> {
     /// A hash of the object and of the Subscription's UID and generation.
     pub hash: String,
     /// The last edit, if the object is a HelmChart.
-    pub edit: Option<ChartEdit>,
+    pub edit: Option<SpecEdit>,
     /// The overrides for all clusters.
     pub overrides: Vec<&'a Stored<OverrideSpec>>,
 }
@@ -65,11 +66,12 @@ pub fn resolve<'a>(
                 continue;
             }
             let is_chart = id.kind == "HelmChart" && id.group() == names::GROUP;
+            let chart_metadata = is_chart.then(|| Metadata::deserialize(&object["metadata"]).ok()).flatten();
             items.push(ResolvedFeed {
                 deployer: if is_chart { Deployer::Helm } else { Deployer::Generic },
                 is_exact,
                 hash: names::hash(format!("{} {} {}", subscription.uid, subscription.generation, names::hash(&raw.0))),
-                edit: is_chart.then(|| ChartEdit::of(object, subscription, input.now_ms)).flatten(),
+                edit: chart_metadata.and_then(|it| SpecEdit::of(&it, &object["spec"], subscription, input.now_ms)),
                 overrides: overrides(input, &id),
                 id,
                 raw,

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::spec_edit::SpecEdit;
 use crate::distribution::capacity::Resources;
 use crate::distribution::model::{
     BaseSpec, BaseStatus, Deployer, DescriptionSpec, DescriptionStatus, Feed, HelmReleaseSpec, HelmReleaseStatus,
@@ -133,6 +134,9 @@ pub struct Metadata {
     pub annotations: BTreeMap<String, String>,
     pub finalizers: Vec<String>,
     pub owner_references: Vec<Value>,
+    /// The time of the last write of each field manager that owns a part of the spec.
+    #[serde(rename = "managedFields", deserialize_with = "spec_write_times", skip_serializing)]
+    pub spec_write_times: Vec<String>,
 }
 
 /// A ManagedCluster.
@@ -189,6 +193,9 @@ pub struct Origin {
     pub cluster_uid: String,
     /// The name of the Base.
     pub base: String,
+    /// The Subscription's last edit. Earlier releases recorded none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) edit: Option<SpecEdit>,
 }
 
 impl Input {
@@ -254,6 +261,18 @@ impl Installed {
             .chain(self.secrets.iter().map(|secret| &secret.metadata))
             .find_map(|metadata| Origin::of(&metadata.annotations))
     }
+}
+
+/// Reads `managedFields` without keeping the field sets, which are large and can be nested deeply.
+fn spec_write_times<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
+    #[derive(Default, Deserialize)]
+    #[serde(default, rename_all = "camelCase")]
+    struct Manager {
+        time: Option<String>,
+        fields_v1: Option<BTreeMap<String, IgnoredAny>>,
+    }
+    let managers = Option::<Vec<Manager>>::deserialize(input)?.into_iter().flatten();
+    Ok(managers.filter_map(|it| it.time.filter(|_| it.fields_v1.is_some_and(|it| it.contains_key("f:spec")))).collect())
 }
 
 fn or_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(input: D) -> Result<T, D::Error> {

@@ -56,6 +56,7 @@ impl<'a> Installer<'a> {
             generation: subscription.generation,
             cluster_uid: cluster.uid.clone(),
             base,
+            edit: selection.edit.clone(),
         };
         let feeds = &selection.spec.feeds;
         let record = &selection.placement[namespace].record;

@@ -5,9 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::json;
+
 use super::input::{Input, Installed, Metadata, Subscription};
 use super::placement::{self, Placement};
 use super::problem::Problem;
+use super::spec_edit::SpecEdit;
 use super::timers::TimerUpdate;
 use super::{labels, record};
 use crate::distribution::model::{Feed, SubscriptionSpec};
@@ -17,6 +20,7 @@ use crate::distribution::names::{MAX_CLUSTERS, MAX_FEEDS, MAX_STAGES, UNINSTALL_
 pub struct Selection<'a> {
     pub subscription: &'a Metadata,
     pub spec: &'a SubscriptionSpec,
+    pub edit: Option<SpecEdit>,
     pub placement: Placement<'a>,
     /// The dedicated namespaces of the chosen clusters.
     pub namespaces: BTreeSet<&'a str>,
@@ -127,6 +131,12 @@ fn select<'a>(
     timers: &mut TimerUpdate,
 ) -> Result<Selection<'a>, Problem> {
     let spec = subscription.spec.as_ref().ok_or_else(|| Problem::Malformed("the Subscription".to_owned()))?;
+    let edit = SpecEdit::of(&subscription.metadata, &json!(spec), &subscription.metadata, input.now_ms);
+    // One newer Base blocks all clusters, because those that a later edit deselected have none.
+    let mut deployed_edits = input.installed.values().filter_map(|installed| installed.origin()?.edit);
+    if edit.as_ref().is_some_and(|edit| deployed_edits.any(|deployed| edit.is_older_copy_of(&deployed))) {
+        return Err(Problem::OlderCopy("the Subscription".to_owned()));
+    }
     let stages = spec.rollout.as_ref().map_or(&[][..], |rollout| &rollout.stages);
     if stages.len() > MAX_STAGES {
         return Err(Problem::TooManyStages(stages.len()));
@@ -153,5 +163,5 @@ fn select<'a>(
     }
     let placement = placement::choose(input, &subscription.metadata, spec, &namespaces, timers);
     namespaces.retain(|namespace| placement[namespace].is_chosen);
-    Ok(Selection { subscription: &subscription.metadata, spec, placement, namespaces })
+    Ok(Selection { subscription: &subscription.metadata, spec, edit, placement, namespaces })
 }

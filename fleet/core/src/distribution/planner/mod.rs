@@ -4,7 +4,6 @@
 
 mod action;
 mod brake;
-mod chart_edit;
 mod chart_versions;
 mod claims;
 mod confirmation;
@@ -27,6 +26,7 @@ mod rollout;
 mod schedule;
 mod serving;
 mod settle;
+mod spec_edit;
 mod state;
 mod status;
 mod timers;

@@ -126,7 +126,7 @@ pub enum Problem {
         "{0} is older than the deployed one, as after a switch if its namespace is not synchronized; update it, or deploy it \
          by annotating the Subscription with {CONFIRM_OLDER_ANNOTATION}=$(date +%s)"
     )]
-    OlderChart(Feed),
+    OlderCopy(String),
     #[error("the chartPullSecret of the HelmChart {0} must be in the HelmChart's namespace")]
     ForeignSecret(Reference),
     #[error(

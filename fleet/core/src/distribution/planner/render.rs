@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::action::Event;
-use super::chart_edit::ChartEdit;
 use super::division::Replicas;
 use super::feeds::{ResolvedFeed, encode_for_child};
 use super::input::{Cluster, Description, Metadata, Stored};
 use super::layers::{self, OverrideLayer, SavedOverrides};
 use super::problem::Problem;
+use super::spec_edit::SpecEdit;
 use super::workload::scaled;
 use crate::distribution::model::{Deployer, DescriptionSpec, Feed, Raw, Reference};
 use crate::distribution::names::{INPUTS_ANNOTATION, MAX_DESCRIPTION_BYTES, hash};
@@ -59,7 +59,7 @@ pub struct Inputs {
     /// The [`OverrideLayer::id`] of each override in effect.
     pub applied: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    edit: Option<ChartEdit>,
+    edit: Option<SpecEdit>,
 }
 
 impl<'a> Renderer<'a> {
@@ -130,7 +130,7 @@ impl<'a> Renderer<'a> {
         let edit = item.edit.clone();
         let mut deployed_edits = candidates.iter().filter_map(|(inputs, _)| inputs.edit.as_ref());
         if edit.as_ref().is_some_and(|edit| deployed_edits.any(|deployed| edit.is_older_copy_of(deployed))) {
-            return Err(Problem::OlderChart(item.id.clone()));
+            return Err(Problem::OlderCopy(item.id.to_string()));
         }
         if let Some((inputs, entry)) = same_group.into_iter().find(|(inputs, _)| inputs.source == item.hash) {
             if inputs.result == entry.hash(&layers) {

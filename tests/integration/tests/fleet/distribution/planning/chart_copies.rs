@@ -1,10 +1,10 @@
-//! A HelmChart in a namespace that is not synchronized, so that each cluster of the parent has its own.
+//! A HelmChart or a Subscription in a namespace that is not synchronized, so that each cluster of the parent has its own.
 
 use etcd_sync_fleet_core::distribution::names::CONFIRM_OLDER_ANNOTATION;
 use serde_json::{Value, json};
 
-use super::objects::with;
-use super::simulation::{BASE, CHART, RELEASE, SUBSCRIPTION, Simulation, web};
+use super::objects::{config_map, feeds, subscription, with};
+use super::simulation::{BASE, CHART, CLUSTER, RELEASE, SUBSCRIPTION, Simulation, web};
 
 fn time(second: i64) -> String {
     format!("1970-01-01T00:{:02}:{:02}Z", second / 60, second % 60)
@@ -64,4 +64,30 @@ fn chart_that_was_created_in_both_clusters_does_not_undo_a_later_edit() {
     // A rewind restores the same object with its earlier times.
     let earlier = with(&written("f:spec", 100), json!({"spec": {"version": "1.0.0"}}));
     assert_eq!(version(s.patch(CHART, earlier)), "1.0.0");
+}
+
+#[test]
+fn older_subscription_installs_nothing_after_a_switch_until_it_is_edited_or_confirmed() {
+    let (one, two) = (config_map("one"), config_map("two"));
+    let created = json!({"metadata": {"creationTimestamp": time(100)}});
+    let older = with(&subscription("default", &[&one, &two, &web()]), created);
+    let installed = |s: &mut Simulation| Vec::from_iter(s.settle().children.keys().cloned()).join(" ");
+    let mut s = deployed(older.clone());
+    // The edit removes two feeds and the cluster `b`.
+    let subscribers = json!({"spec": {"subscribers": [{"clusterAffinity": {"matchLabels": {"site": "a"}}}]}});
+    s.patch(CLUSTER, json!({"metadata": {"labels": {"site": "a"}}})).settle();
+    s.patch(SUBSCRIPTION, with(&with(&feeds(&[&one]), subscribers), written("f:spec", 200)));
+    assert_eq!(installed(&mut s), "a/one");
+
+    assert_eq!(installed(s.create(older.clone()).restart()), "a/one");
+    assert!(s.reason(SUBSCRIPTION).contains("older than the deployed one"), "{}", s.reason(SUBSCRIPTION));
+    assert_eq!(installed(s.patch(SUBSCRIPTION, written("f:status", 300))), "a/one");
+    assert_eq!(installed(s.clone().delete(SUBSCRIPTION)), "a/one");
+
+    let edit = with(&feeds(&[&one]), written("f:spec", 300));
+    assert_eq!(installed(s.clone().patch(SUBSCRIPTION, edit)), "a/one b/one");
+    let recreated = with(&older, json!({"metadata": {"creationTimestamp": time(300)}}));
+    let all = "a/one a/two a/web b/one b/two b/web";
+    assert_eq!(installed(s.clone().create(recreated)), all);
+    assert_eq!(installed(s.patch(SUBSCRIPTION, confirmation(300))), all);
 }
