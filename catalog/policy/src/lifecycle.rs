@@ -19,6 +19,8 @@ use crate::watches::{Cache, Watch};
 
 /// The label that excludes an object from replication. Objects created from a labeled source inherit it.
 const CLUSTER_LOCAL: &str = "fleet.etcd-sync.io/cluster-local";
+/// The annotation of a lifecycle with the [`Resources::cluster_uid`] of the cluster that last had its source.
+pub const SOURCE_CLUSTER: &str = "catalog.etcd-sync.io/source-cluster";
 const DATA_BYTES_MAX: usize = 4 << 20;
 
 /// A valid policy with its watches.
@@ -96,8 +98,10 @@ impl Step<'_> {
         let Policy { object: policy, policies, resources: Resources { sources, lifecycles, .. }, .. } = *self.policy;
         let spec = self.lifecycle_spec();
         let owners = [policy.controller_owner_ref(&policies.client.resource)];
+        let annotations = json!({SOURCE_CLUSTER: self.policy.resources.cluster_uid});
         let Some(lifecycle) = self.inputs.read(lifecycles, &self.key) else {
-            let metadata = self.metadata(json!({"ownerReferences": owners}), &sources.client.load(source).await?);
+            let metadata = json!({"ownerReferences": owners, "annotations": annotations});
+            let metadata = self.metadata(metadata, &sources.client.load(source).await?);
             return lifecycles.client.create(metadata, spec).await.map(|()| None);
         };
         let content = lifecycles.client.load(&lifecycle).await?;
@@ -114,8 +118,11 @@ impl Step<'_> {
                 lifecycles.client.patch(&lifecycle, json!({"metadata": {"ownerReferences": owners}})).await?;
             }
             Ok(None)
-        } else if content["spec"] != spec {
-            lifecycles.client.patch(&lifecycle, json!({"spec": spec})).await.map(|()| None)
+        } else if content["spec"] != spec
+            || content["metadata"]["annotations"][SOURCE_CLUSTER] != annotations[SOURCE_CLUSTER]
+        {
+            let patch = json!({"metadata": {"annotations": annotations}, "spec": spec});
+            lifecycles.client.patch(&lifecycle, patch).await.map(|()| None)
         } else {
             Ok(Some((lifecycle, content)))
         }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::api::Key;
-use crate::lifecycle::{self, Outcome, Policy};
+use crate::lifecycle::{self, Outcome, Policy, SOURCE_CLUSTER};
 use crate::object::Object;
 use crate::output;
 use crate::plan::{DesiredLifecycle, plan};
@@ -32,7 +32,17 @@ impl Reconciler {
     /// A pass over many sources takes long, so it stops as soon as the policy is edited or deleted.
     pub async fn run(&mut self, policy: &Policy<'_>) -> Result<Vec<Problem>, Problem> {
         let existing = self.existing(policy).await?;
-        let mut plan = plan(&self.select(policy).await?, &existing);
+        let mut selected = self.select(policy).await?;
+        for (name, source) in existing.iter().filter(|(_, source)| !self.names.contains_key(source)) {
+            if was_in_other_cluster(policy, name).await? {
+                let message = format!(
+                    "only the other cluster of the pair had this source. Create it here, or delete the \
+                     PediaClusterLifecycle {name}"
+                );
+                selected.insert(source.clone(), Err(Problem::new("SourceNotFound", message)));
+            }
+        }
+        let mut plan = plan(&selected, &existing);
         for name in &plan.obsolete {
             policy.policies.current(policy.object)?;
             let found = policy.resources.lifecycles.get(&Key::named(name));
@@ -97,6 +107,17 @@ impl Reconciler {
         self.lifecycles = current;
         Ok(self.lifecycles.iter().map(|(name, (_, source))| (name.clone(), source.clone())).collect())
     }
+}
+
+/// Whether a lifecycle's source was last seen in another cluster. Its absence then may not be a deletion, because
+/// lifecycles are replicated and some sources are not.
+async fn was_in_other_cluster(policy: &Policy<'_>, name: &str) -> Result<bool, Problem> {
+    let watch = &policy.resources.lifecycles;
+    let Some(lifecycle) = watch.get(&Key::named(name)) else { return Ok(false) };
+    let content = watch.client.load(&lifecycle).await?;
+    Ok(content["metadata"]["annotations"][SOURCE_CLUSTER]
+        .as_str()
+        .is_some_and(|uid| uid != policy.resources.cluster_uid))
 }
 
 async fn render_name(policy: &Policy<'_>, source: &Object) -> Name {

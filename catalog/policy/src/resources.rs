@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use k8s_openapi::api::core::v1::Namespace;
+use kube::Api;
 use kube::api::ApiResource;
 use kube::discovery::{Scope, verbs};
 
@@ -16,6 +18,8 @@ pub struct Resources {
     pub references: Vec<Arc<Watch>>,
     pub lifecycles: Arc<Watch>,
     pub clusters: Arc<Watch>,
+    /// The UID of the namespace `kube-system`, which differs between the clusters of a pair.
+    pub cluster_uid: String,
 }
 
 /// The reason why a resource of a policy cannot be watched.
@@ -52,7 +56,12 @@ impl Resources {
                 _ => references.push(resource),
             }
         }
+        let namespaces = Api::<Namespace>::all(watches.local.clone());
+        let system =
+            common_kube::request("local cluster", "read the namespace kube-system", namespaces.get("kube-system"));
+        let system = system.await.map_err(|error| Problem::transient("RequestFailed", error.to_string()))?;
         Ok(Resources {
+            cluster_uid: system.metadata.uid.unwrap_or_default(),
             sources: watches.watch(source),
             references: references.into_iter().map(|resource| watches.watch(resource)).collect(),
             lifecycles: watches.watch(api::lifecycles()),

@@ -40,6 +40,8 @@ metadata:
 rules:
   # The CAs of client certificates and of the API server's proxy.
   - {apiGroups: [""], resources: [configmaps], resourceNames: [extension-apiserver-authentication], verbs: [get, list, watch]}
+  # The cluster's identity, by which import policies recognize a failover.
+  - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

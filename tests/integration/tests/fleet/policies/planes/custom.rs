@@ -33,6 +33,7 @@ async fn import_policy_syncs_pediaclusters_with_sources_and_reports_errors() -> 
     shared_watch(&f).await.context("shared watch")?;
     deleted_policy(&f).await.context("deleted policy")?;
     gate(&f).await.context("gate")?;
+    unreplicated_source(&f).await.context("unreplicated source")?;
     f.catalog.stop().await?;
     f.catalog.restart_with(&["--role-from=configmap"]).await?;
     role(&f).await.context("role")?;
@@ -217,6 +218,33 @@ async fn gate(f: &Fixture) -> Result<()> {
 
     f.api().patch(&binding, &json!({"subjects": subjects})).await?;
     f.await_deleted("example-waiting").await
+}
+
+/// After a failover, a lifecycle comes from the other cluster, and its source may exist only there.
+async fn unreplicated_source(f: &Fixture) -> Result<()> {
+    const NAME: &str = "example-remote";
+    const SEEN_IN: &str = "catalog.etcd-sync.io/source-cluster";
+    let (log, gate) = (&f.catalog.process, objects::config_map("kube-public", "etcd-sync", &[]));
+    let source = custom("remote", URL, "True");
+    f.put(&source).await?;
+    f.await_condition(LIFECYCLES, NAME, "Created=True").await?;
+    let mark = log.mark();
+    f.put(&gate).await?;
+    log.wait_line_from(mark, "stopped the policy controllers", WAIT_TIMEOUT).await?;
+    let before = f.cluster(NAME).await?;
+    f.api().patch(&format!("{LIFECYCLES}/{NAME}"), &json!({"metadata": {"annotations": {SEEN_IN: "other"}}})).await?;
+    f.api().delete(&path(&source)?).await?;
+    f.api().delete(&path(&gate)?).await?;
+    f.await_condition(POLICIES, "example", "Reconciling=False SourceNotFound: remote").await?;
+    assert_eq!(f.cluster(NAME).await?["metadata"], before["metadata"]);
+
+    // Once this cluster has had the source, its deletion counts.
+    f.put(&source).await?;
+    let local = f.api().need("/api/v1/namespaces/kube-system").await?["metadata"]["uid"].take();
+    f.await_object(LIFECYCLES, NAME, "names this cluster", |it| it["metadata"]["annotations"][SEEN_IN] == local)
+        .await?;
+    f.api().delete(&path(&source)?).await?;
+    f.await_deleted(NAME).await
 }
 
 async fn role(f: &Fixture) -> Result<()> {
