@@ -46,7 +46,7 @@ pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
     clusters.peer_proxy = pair.primary_proxy().cloned();
     let store = Store::open(&common.storage, Access::Write(&write)).await?;
     let written = if clusters.local.is_some() { Clusters::All } else { Clusters::Pair };
-    // A shared database is redacted later by the elected leader, using the leader's flags.
+    // `Pair::run` redacts too, but while the API is served. In a shared database, only the leader may redact.
     if !store.is_shared() {
         let options = Options { encrypted: pair.encrypted_resources(), ..decoder.clone() };
         store.redact(&Redaction::new(&options, written)?).await?;

@@ -17,7 +17,10 @@ use common_decode::policy::{Options, Secrets, fingerprint};
 /// Increases when a release redacts more with the same options. Stored rows are then cleaned in place.
 pub const REDACTION_REVISION: u32 = 1;
 
-static DEFAULT: LazyLock<Decoder> = LazyLock::new(|| with_secrets(Secrets::Keys));
+/// Decoders with only the built-in rules, for each value of `--secrets`.
+static KEYS: LazyLock<Decoder> = LazyLock::new(|| with_secrets(Secrets::Keys));
+static WHOLE: LazyLock<Decoder> = LazyLock::new(|| with_secrets(Secrets::Whole));
+static OMIT: LazyLock<Decoder> = LazyLock::new(|| with_secrets(Secrets::Omit));
 
 /// Fingerprints of the rules that do not count as redaction: `--secrets=whole` and `--secrets=omit`.
 static NOT_REDACTED: LazyLock<[String; 2]> = LazyLock::new(|| [Secrets::Whole, Secrets::Omit].map(secrets_fingerprint));
@@ -25,14 +28,15 @@ static NOT_REDACTED: LazyLock<[String; 2]> = LazyLock::new(|| [Secrets::Whole, S
 /// Whether a cluster's objects of a resource are stored with emptied values. The reader's own options do not matter.
 pub fn is_redacted(feed: &Feed, resource: &GroupResource) -> bool {
     let name = resource.to_string();
-    let is_encrypted = recorded_options(feed).is_some_and(|options| {
-        options.secrets != Secrets::Whole && options.encrypted.contains(&resource.resource, &resource.group)
+    let has_encryption_rules = recorded_options(feed).is_some_and(|options| {
+        let count = |is_encrypted| built_in(options.secrets).policy.rules_for_object(resource, is_encrypted).count();
+        options.encrypted.contains(&resource.resource, &resource.group) && count(true) > count(false)
     });
     match recorded_fingerprint(feed, &name) {
-        _ if is_encrypted && name != "secrets" => true,
+        _ if has_encryption_rules => true,
         _ if resources_with_changed_rules(feed).any(|other| other == name) => true,
         Some(recorded) => !recorded.is_empty() && !NOT_REDACTED.iter().any(|other| other == recorded),
-        None => DEFAULT.policy.rules_for(resource).is_some(),
+        None => KEYS.policy.rules_for(resource).is_some(),
     }
 }
 
@@ -110,8 +114,16 @@ fn with_secrets(secrets: Secrets) -> Decoder {
     Decoder::new(&Options { secrets, ..Options::default() }).expect("the built-in rules are valid")
 }
 
+fn built_in(secrets: Secrets) -> &'static Decoder {
+    match secrets {
+        Secrets::Keys => &KEYS,
+        Secrets::Whole => &WHOLE,
+        Secrets::Omit => &OMIT,
+    }
+}
+
 fn secrets_fingerprint(secrets: Secrets) -> String {
-    with_secrets(secrets).fingerprints().remove("secrets").unwrap_or_default()
+    built_in(secrets).fingerprints().remove("secrets").unwrap_or_default()
 }
 
 /// Returns the redaction fingerprint that a feed recorded for a resource. It is empty if no rule applies, and `None` if
