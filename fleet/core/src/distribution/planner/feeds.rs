@@ -3,9 +3,8 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::input::{Input, Metadata, Source, Stored};
+use super::input::{Input, Metadata, Source, SpecEdit, Stored};
 use super::problem::Problem;
-use super::spec_edit::SpecEdit;
 use crate::distribution::deploy::objects::MAX_TRACKED;
 use crate::distribution::model::{Deployer, Feed, OverrideSpec, Raw};
 use crate::distribution::names::{self, MAX_MANIFEST_BYTES};

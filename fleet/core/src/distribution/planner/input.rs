@@ -7,7 +7,6 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use super::spec_edit::SpecEdit;
 use crate::distribution::capacity::Resources;
 use crate::distribution::model::{
     BaseSpec, BaseStatus, Deployer, DescriptionSpec, DescriptionStatus, Feed, HelmReleaseSpec, HelmReleaseStatus,
@@ -196,6 +195,17 @@ pub struct Origin {
     /// The Subscription's last edit. Earlier releases recorded none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) edit: Option<SpecEdit>,
+}
+
+/// The last change of an object's spec. Times are Unix seconds.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+pub struct SpecEdit {
+    pub(super) uid: String,
+    /// The hash of the spec.
+    pub(super) spec: String,
+    pub(super) time: i64,
+    /// The time at which a user has confirmed the Subscription's older state, or 0.
+    pub(super) confirmed: i64,
 }
 
 impl Input {

@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::input::{Input, Installed, Metadata, Subscription};
+use super::input::{Input, Installed, Metadata, SpecEdit, Subscription};
 use super::placement::{self, Placement};
 use super::problem::Problem;
-use super::spec_edit::SpecEdit;
 use super::timers::TimerUpdate;
 use super::{labels, record};
 use crate::distribution::model::{Feed, SubscriptionSpec};

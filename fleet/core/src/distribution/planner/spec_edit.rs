@@ -4,23 +4,11 @@
 //! objects in the dedicated namespaces are synchronized, so they record the edit that they were produced from.
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::input::Metadata;
+use super::input::{Metadata, SpecEdit};
 use crate::distribution::deploy::ledger::MAX_SKEW_MS;
 use crate::distribution::names::{CONFIRM_OLDER_ANNOTATION, hash};
-
-/// The last change of an object's spec. Times are Unix seconds.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-pub struct SpecEdit {
-    uid: String,
-    /// The hash of the spec.
-    spec: String,
-    time: i64,
-    /// The time at which a user has confirmed the Subscription's older state, or 0.
-    confirmed: i64,
-}
 
 impl SpecEdit {
     /// Reads the edit from an object's metadata. Returns `None` if that has no time.
