@@ -21,6 +21,9 @@ const PODS: usize = 3_000;
 const POD_BYTES: usize = 1_000;
 const DIRECTORY: &str = "/registry/pods/apps/";
 
+/// The longest wait with a held message. The command's reads time out after ten seconds.
+const HOLD_MAX: Duration = Duration::from_secs(4);
+
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_are_not_read_in_the_write_pause_and_end_in_concurrent_batches() -> Result<()> {
     let link = start_pair().await?;
@@ -61,7 +64,8 @@ async fn pods_are_not_read_in_the_write_pause_and_end_in_concurrent_batches() ->
         while let Some(message) = messages.recv().await {
             let role = link.standby.get(&link.keys.role).await?;
             if at_activation.is_none() && role.is_some_and(|role| role.value == "primary") {
-                await_true("the old primary has the block", WAIT_TIMEOUT, || is_blocked(old, "apps")).await?;
+                // The held message stops its whole connection, and with it any read that the block still needs.
+                await_true("the old primary has the block", HOLD_MAX, || is_blocked(old, "apps")).await.ok();
                 // A reading of the Pods would begin now.
                 sleep(Duration::from_secs(1)).await;
                 at_activation = Some((old.sent_bytes().await?, round_trips.count()));
@@ -77,6 +81,7 @@ async fn pods_are_not_read_in_the_write_pause_and_end_in_concurrent_batches() ->
     let output = output?;
     ensure!(output.is_complete(), "{output:?}");
     stopped?;
+    ensure!(is_blocked(old, "apps").await?);
 
     let (at_stop, (sent, trips)) = at_stop.zip(at_activation).context("the pause was not measured")?;
     let (pause_bytes, ending_trips) = (sent - at_stop, round_trips.count() - trips);
