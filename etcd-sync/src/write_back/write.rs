@@ -27,7 +27,8 @@ pub async fn write(
     keyring: &Keyring,
     plan: &mut WriteBackPlan,
 ) -> Result<()> {
-    let items: Vec<Item> = plan.items.iter().map(|item| item.earlier.order.clone()).collect();
+    let items: Vec<Item> =
+        plan.items.iter().map(|item| item.earlier.order.clone().existing(item.current.is_some())).collect();
     let planned: Vec<usize> = (0..items.len()).filter(|&index| plan.items[index].is_planned()).collect();
     let fence = Restore { destination, scope, keyring, plan: RefCell::new(plan), changed: RefCell::default() };
     let etcd = destination.etcd();

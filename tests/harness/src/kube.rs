@@ -21,7 +21,9 @@ mod volumes;
 
 pub use api::{Api, ApiResponse, collection, path};
 pub use audit::{AuditEvent, GARBAGE_COLLECTOR};
-pub use collector::{BALLAST_BYTES, ballast, prepare_garbage_collector, restart_garbage_collector};
+pub use collector::{
+    BALLAST_BYTES, await_garbage_collector, ballast, prepare_garbage_collector, restart_garbage_collector,
+};
 pub use kinds::{Kind, UidsByKey, etcd_key};
 pub use kubelet::Kubelet;
 pub use kwok::{Kwok, NODE, STUCK};

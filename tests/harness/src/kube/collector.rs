@@ -39,6 +39,11 @@ pub async fn prepare_garbage_collector(plane: &ControlPlane) -> Result<()> {
 pub async fn restart_garbage_collector(plane: &ControlPlane) -> Result<()> {
     plane.kill_controllers()?;
     plane.start_controllers()?;
+    await_garbage_collector(plane).await
+}
+
+/// Waits until the garbage collector watches both kinds.
+pub async fn await_garbage_collector(plane: &ControlPlane) -> Result<()> {
     let mut absent = custom("Widget", SCRATCH_NAMESPACE, "absent", &[]);
     absent["metadata"]["uid"] = json!("00000000-0000-4000-8000-000000000000");
     let owner = owned_by(&absent);

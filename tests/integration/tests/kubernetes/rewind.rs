@@ -1,14 +1,16 @@
-//! A deleted namespace comes back on real control planes: on the live primary, and on a standby that is promoted.
+//! A deleted namespace or CRD comes back on real control planes: on the live primary, and on a standby that is promoted.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use etcd_sync_harness::compare::{await_true, await_until};
 use etcd_sync_harness::daemon::run_command;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, default_scope};
-use etcd_sync_harness::kube::objects::{APPS, config_map, create_families, custom, namespace, owned_by};
+use etcd_sync_harness::kube::objects::{APPS, config_map, crd, create_families, custom, namespace, owned_by};
 use etcd_sync_harness::kube::{
-    ControlPlane, KubePair, PairOptions, path, prepare_garbage_collector, restart_garbage_collector,
+    ControlPlane, KubePair, PairOptions, await_garbage_collector, path, prepare_garbage_collector,
+    restart_garbage_collector,
 };
 use etcd_sync_harness::process::GO_SAVE_CPU;
 use etcd_sync_harness::tools::{self, HelmVersion};
@@ -92,6 +94,46 @@ async fn deleted_namespace_returns_by_restore_and_by_failover() -> Result<()> {
         let output = pair.link.run("failover", &[&to, &journal, &backup, "--yes", "--accept-unchecked"]).await?;
         ensure!(output.is_complete(), "{output:?}");
         ensure_restored(&pair.standby, &before, audited).await.with_context(|| format!("{output:?}"))
+    };
+    pair.explain(Some(&daemon), outcome.await)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in make soak"]
+async fn deleted_crds_return_with_all_generations_of_their_objects() -> Result<()> {
+    let pair = KubePair::start(PairOptions::new()).await?;
+    let primary = pair.primary.api();
+    prepare_garbage_collector(&pair.primary).await?;
+    primary.create(&namespace(APPS)).await?;
+    create_families(primary, 0..4).await?;
+    pair.primary.kubectl(&["create", "secret", "generic", "other", "--namespace=default"]).await?;
+    let daemon = pair.sync(&["--brake-crd=false"]).await?;
+
+    let outcome = async {
+        pair.await_same(WAIT_TIMEOUT).await?;
+        let before = identities(&pair.primary).await?;
+        let to = format!("--to=revision:{}", pair.link.primary.revision().await?);
+        for kind in ["Widget", "Apple"] {
+            let definition = path(&crd(kind, "Namespaced"))?;
+            primary.delete(&definition).await?;
+            await_true("the CRD and the dependents of its objects are gone", WAIT_TIMEOUT, || async {
+                let has_dependents = identities(&pair.primary).await?.keys().any(|key| key.contains("/family-"));
+                Ok(primary.get(&definition).await?.is_none() && !has_dependents)
+            })
+            .await?;
+        }
+        // The garbage collector stops watching the kinds at its next discovery.
+        tokio::time::sleep(Duration::from_secs(35)).await;
+        pair.caught_up().await?;
+
+        let mut restore = ["rewind", "restore"].map(str::to_owned).to_vec();
+        restore.extend(pair.flags(&[&to, "--credentials=restore", "--yes"])?);
+        let output = run_command(&restore).await?;
+        ensure!(output.code == Some(0), "{output:?}");
+        await_garbage_collector(&pair.primary).await?;
+        let after = identities(&pair.primary).await?;
+        ensure!(after == before, "{after:#?}, but before: {before:#?}\n{output:?}");
+        Ok(())
     };
     pair.explain(Some(&daemon), outcome.await)
 }

@@ -23,6 +23,8 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Item {
     pub key: Bytes,
+    /// The key is known to have a live object.
+    pub(super) exists: bool,
     pub(super) bytes: usize,
     pub(super) uid: String,
     pub(super) owners: Vec<String>,
@@ -34,11 +36,17 @@ impl Item {
         let header = object::header(scope, keyring, &kv.key, &kv.value);
         Item {
             key: kv.key.clone(),
+            exists: false,
             bytes: kv.key.len() + kv.value.len(),
             owners: object::owner_uids(header.as_ref()).collect(),
             uid: header.map(|header| header.uid).unwrap_or_default(),
             is_retained_volume: relations::is_retained_volume(scope, keyring, kv),
         }
+    }
+
+    /// Records whether the key has a live object.
+    pub fn existing(self, exists: bool) -> Item {
+        Item { exists, ..self }
     }
 }
 

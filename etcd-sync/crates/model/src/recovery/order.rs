@@ -1,14 +1,18 @@
 //! The order in which earlier values are written: CRDs, namespaces, other objects, workloads, volumes.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use etcd_sync_core::scope::{Scope, content};
 
-use super::families::{BATCH_KEYS_MAX, Item, ItemBatch, order, pack};
+use super::families::{BATCH_KEYS_MAX, GENERATION_DELAY, Item, ItemBatch, order, pack};
 use super::object::{self, VOLUMES};
 
 /// The size of a batch of unrelated keys. It leaves room in a transaction for the guards and markers.
 const BATCH_KEYS: usize = 120;
+
+/// The time that the garbage collector needs to watch the kinds of new CRDs. It discovers them every 30 seconds.
+pub const DISCOVERY_DELAY: Duration = Duration::from_secs(40);
 
 /// Batches that must be written before those of the next stage. Each batch should be one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,8 +21,8 @@ pub struct Stage {
     pub batches: Vec<ItemBatch>,
     /// The batches may be written in any order.
     pub is_unordered: bool,
-    /// The garbage collector must first observe the previous stage. See [`super::families::GENERATION_DELAY`].
-    pub needs_delay: bool,
+    /// The time that the garbage collector needs to observe the previous stages.
+    pub delay: Duration,
 }
 
 /// Orders the items with the `wanted` indexes.
@@ -79,14 +83,38 @@ fn stages_by_kind(scope: &Scope, items: &[Item], wanted: &[usize]) -> Vec<Stage>
     namespaces.sort_by_key(|index| (namespace_of(index), !object::is_namespace(scope, &items[*index].key)));
     let namespaces = namespaces.chunk_by(|one, other| namespace_of(one) == namespace_of(other)).map(<[_]>::to_vec);
     let namespaces = pack(items, namespaces, BATCH_KEYS_MAX);
+    let after_crds = if crds.is_empty() { Duration::ZERO } else { GENERATION_DELAY };
+    let delay = |number: usize| match number {
+        0 if needs_discovery(scope, items, &crds, &related) => DISCOVERY_DELAY,
+        0 if childless.is_empty() => after_crds,
+        0 => Duration::ZERO,
+        _ => GENERATION_DELAY,
+    };
     let generations = order(items, &related).into_iter().enumerate().map(|(number, families)| Stage {
         batches: pack(items, families, BATCH_KEYS_MAX),
         is_unordered: false,
-        needs_delay: number > 0 || (childless.is_empty() && !crds.is_empty()),
+        delay: delay(number),
     });
-    let unordered = |batches| Stage { batches, is_unordered: true, needs_delay: false };
+    let unordered = |batches| Stage { batches, is_unordered: true, delay: Duration::ZERO };
     let chunks = |indexes: &[usize]| unordered(pack(items, indexes.iter().map(|&index| vec![index]), BATCH_KEYS));
-    let workloads = Stage { needs_delay: !crds.is_empty(), ..chunks(&childless) };
+    let workloads = Stage { delay: after_crds, ..chunks(&childless) };
     let first = [chunks(&crds), unordered(namespaces), chunks(&retained), chunks(&unrelated), workloads];
     first.into_iter().chain(generations).chain([chunks(&volumes)]).filter(|stage| !stage.batches.is_empty()).collect()
+}
+
+/// Whether an object of an absent CRD has both its owner and a dependent among the `related` items.
+///
+/// If the garbage collector sees that dependent before it watches the object's kind, it looks the object up. It then finds
+/// the object's owner in its cache of deleted ones, and deletes the object.
+fn needs_discovery(scope: &Scope, items: &[Item], crds: &[usize], related: &[usize]) -> bool {
+    let absent = crds.iter().map(|&index| &items[index]).filter(|crd| !crd.exists);
+    let absent: HashSet<_> = absent.map(|crd| &crd.key).collect();
+    let related = || related.iter().map(|&index| &items[index]);
+    let uids: HashSet<&String> = related().map(|item| &item.uid).collect();
+    let owners: HashSet<&String> = related().flat_map(|item| &item.owners).collect();
+    related().any(|item| {
+        owners.contains(&item.uid)
+            && item.owners.iter().any(|owner| uids.contains(owner))
+            && object::containers(scope, &item.key).any(|key| absent.contains(&key))
+    })
 }

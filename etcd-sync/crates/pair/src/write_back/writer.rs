@@ -6,10 +6,11 @@ use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
 use common_runtime::retry;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::recovery::families::{GENERATION_DELAY, Item};
-use etcd_sync_model::recovery::order::{Stage, stages};
+use etcd_sync_model::recovery::families::Item;
+use etcd_sync_model::recovery::order::{DISCOVERY_DELAY, Stage, stages};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::sleep;
+use tracing::info;
 
 use super::fence::{Fence, Write, WriteBackError, WriteOutcome};
 use crate::cluster::space::{SpaceBudget, growth};
@@ -37,8 +38,11 @@ impl<F: Fence> Writer<'_, F> {
     /// Writes the items with these indexes: CRDs first, and owners before their dependents.
     pub async fn write(&self, wanted: &[usize]) -> Result<(), F::Error> {
         for stage in stages(self.scope, self.items, wanted) {
-            if stage.needs_delay {
-                sleep(GENERATION_DELAY).await;
+            if stage.delay == DISCOVERY_DELAY {
+                info!(seconds = stage.delay.as_secs(), "waiting until the garbage collector watches the restored CRDs");
+            }
+            if !stage.delay.is_zero() {
+                sleep(stage.delay).await;
             }
             self.write_stage(&stage).await?;
         }

@@ -48,7 +48,8 @@ impl<'a> StoppedStandby<'a> {
         let Context { pair, scope, encryption, .. } = self.context;
         let item = |change: &Change| {
             let value = change.wanted_value().or_else(|| change.stored.copy().cloned());
-            value.map(|kv| Item::new(scope, &encryption.keyring, &kv)).unwrap_or_default()
+            let item = value.map(|kv| Item::new(scope, &encryption.keyring, &kv)).unwrap_or_default();
+            item.existing(change.stored.live.is_some())
         };
         let items: Vec<Item> = changes.iter().map(item).collect();
         let (puts, deletions): (Vec<usize>, Vec<usize>) =

@@ -111,8 +111,26 @@ fn custom_resources_wait_for_their_restored_crd_and_follow_the_configuration() {
         plain("apiextensions.k8s.io/customresourcedefinitions/widgets.example.com"),
     ];
     let stages = stages(&values);
-    let stages: Vec<_> = stages.into_iter().map(|stage| (stage.batches.concat(), stage.needs_delay)).collect();
+    let stages: Vec<_> = stages.into_iter().map(|stage| (stage.batches.concat(), !stage.delay.is_zero())).collect();
     assert_eq!(stages, [(vec![2], false), (vec![1], false), (vec![0], true)]);
+}
+
+#[test]
+fn chain_through_a_restored_crd_waits_for_the_garbage_collectors_discovery() {
+    let values = [
+        plain("apiextensions.k8s.io/customresourcedefinitions/widgets.example.com"),
+        plain("deployments/shop/web"),
+        owned("example.com/widgets/shop/a", "deployments/shop/web"),
+        owned("secrets/shop/a", "example.com/widgets/shop/a"),
+    ];
+    let delayed = |values: &[KeyValue]| {
+        let stage = stages(values).into_iter().find(|stage| stage.delay == order::DISCOVERY_DELAY);
+        stage.map(|stage| stage.batches.concat())
+    };
+    assert_eq!(delayed(&values), Some(vec![1, 2]));
+    for omitted in [0, 1, 3] {
+        assert_eq!(delayed(&[&values[..omitted], &values[omitted + 1..]].concat()), None, "{omitted}");
+    }
 }
 
 #[test]
