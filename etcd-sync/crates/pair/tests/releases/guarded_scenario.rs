@@ -9,8 +9,10 @@ use etcd_sync_core::link::pod_block;
 use etcd_sync_core::link::reclaim::RECLAIM;
 use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY};
 use etcd_sync_core::object::lease::Lease;
+use etcd_sync_harness::compare::await_true;
 use etcd_sync_harness::exact::{WAIT_TIMEOUT, delete_all};
 use etcd_sync_harness::link::Link;
+use etcd_sync_undo_log::{Head, LogKeys};
 
 use crate::build::Build;
 use crate::interface::Interface;
@@ -141,7 +143,12 @@ async fn reclaim(recorder: &mut Recorder<'_>, link: &Link) -> Result<()> {
 /// Fails over to the revision before an edit.
 async fn rewind(recorder: &mut Recorder<'_>, link: &Link) -> Result<()> {
     let daemon = recorder.build.start_caught_up_daemon(link, &[]).await?;
-    daemon.wait_line("the undo log records", WAIT_TIMEOUT).await?;
+    // The discard may have begun the span already.
+    await_true("the undo log has an open span", WAIT_TIMEOUT, || async {
+        let head = link.standby.get(&LogKeys::new(&link.keys).head).await?;
+        Ok(head.as_ref().map(Head::decode).transpose()?.is_some_and(|head| head.span.is_some()))
+    })
+    .await?;
     let key = SYNCHRONIZED[1];
     let target = link.primary.put(key, object("ConfigMap", key, "before the mistake")).await?;
     link.await_caught_up(WAIT_TIMEOUT).await?;
