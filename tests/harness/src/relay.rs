@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use etcd_sync_pair::Side;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -53,6 +55,8 @@ pub struct Breakpoint {
     /// A request matches if it contains these bytes.
     pub fragment: &'static [u8],
     pub held: mpsc::UnboundedSender<HeldMessage>,
+    /// Other requests of the connection pass while one is held. A held response always stops the later ones.
+    pub passes_others: bool,
 }
 
 /// A request or a response at a [`Breakpoint`]. Dropping it closes the connection without delivering it.
@@ -203,7 +207,22 @@ async fn forward<'a>(
         anyhow::Ok(())
     };
     let write = async {
-        while let Some((due, frame)) = frames.recv().await {
+        // The DATA frames of each held request that others may pass.
+        let mut parked: HashMap<u32, Vec<u8>> = HashMap::new();
+        let mut releases = FuturesUnordered::new();
+        loop {
+            let (due, frame) = tokio::select! {
+                Some(released) = releases.next() => {
+                    let released: Result<u32, oneshot::error::RecvError> = released;
+                    to.write_all(&parked.remove(&released?).unwrap_or_default()).await?;
+                    continue;
+                }
+                next = frames.recv() => match next {
+                    Some(next) => next,
+                    None => break,
+                },
+            };
+            let stream = stream_id(&frame);
             if !delay.is_zero() && due > Instant::now() {
                 sleep_until(due).await;
             }
@@ -213,10 +232,18 @@ async fn forward<'a>(
                 Action::Hold(breakpoint) => {
                     let (release, released) = oneshot::channel();
                     breakpoint.held.send(HeldMessage(release))?;
-                    released.await?;
+                    if breakpoint.passes_others && frame[3] == DATA {
+                        parked.insert(stream, Vec::new());
+                        releases.push(async move { released.await.map(|()| stream) });
+                    } else {
+                        released.await?;
+                    }
                 }
             }
-            to.write_all(&frame).await?;
+            match parked.get_mut(&stream).filter(|_| frame[3] == DATA) {
+                Some(earlier) => earlier.extend(frame),
+                None => to.write_all(&frame).await?,
+            }
         }
         anyhow::Ok(())
     };

@@ -238,7 +238,7 @@ async fn monitor_check_stays_correct_during_compactions_and_member_failures() ->
 async fn monitor_observes_the_pair_once_in_each_tick() -> Result<()> {
     let (link, _daemon, _) = start_small_link(1).await?;
     let (held, mut messages) = tokio::sync::mpsc::unbounded_channel();
-    let breakpoint = Some(Breakpoint { fragment: b"/default/open-run", held });
+    let breakpoint = Some(Breakpoint { fragment: b"/default/open-run", held, passes_others: false });
     let relay = Relay::in_front_of(&link.primary, RelayOptions { breakpoint, ..RelayOptions::default() }).await?;
     let mut flags = link.standby.flags(Side::Standby);
     flags.extend([relay.flag(Side::Primary), "--check-interval=1d".into(), "--deep-check-interval=0".into()]);

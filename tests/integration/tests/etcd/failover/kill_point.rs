@@ -37,7 +37,7 @@ pub struct KillableSwitch<'a> {
 impl<'a> KillableSwitch<'a> {
     pub async fn new(link: &'a Link, mut args: Vec<String>) -> Result<Self> {
         let (held, messages) = mpsc::unbounded_channel();
-        let breakpoint = Some(Breakpoint { fragment: b"/journal/", held });
+        let breakpoint = Some(Breakpoint { fragment: b"/journal/", held, passes_others: false });
         let relay = Relay::in_front_of(&link.standby, RelayOptions { breakpoint, ..RelayOptions::default() }).await?;
         args.retain(|arg| !arg.starts_with("--standby-endpoints="));
         args.push(relay.flag(Side::Standby));

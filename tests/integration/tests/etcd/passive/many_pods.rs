@@ -21,9 +21,6 @@ const PODS: usize = 3_000;
 const POD_BYTES: usize = 1_000;
 const DIRECTORY: &str = "/registry/pods/apps/";
 
-/// The longest wait with a held message. The command's reads time out after ten seconds.
-const HOLD_MAX: Duration = Duration::from_secs(4);
-
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_are_not_read_in_the_write_pause_and_end_in_concurrent_batches() -> Result<()> {
     let link = start_pair().await?;
@@ -41,7 +38,7 @@ async fn pods_are_not_read_in_the_write_pause_and_end_in_concurrent_batches() ->
     let round_trips = distant.round_trips.clone();
     let primary = Relay::in_front_of(old, distant).await?;
     let (held, mut messages) = unbounded_channel::<HeldMessage>();
-    let breakpoint = Some(Breakpoint { fragment: b"/registry/persistentvolumes/pv", held });
+    let breakpoint = Some(Breakpoint { fragment: b"/registry/persistentvolumes/pv", held, passes_others: true });
     let standby = Relay::in_front_of(&link.standby, RelayOptions { breakpoint, ..Default::default() }).await?;
     let folder = tempfile::tempdir()?;
     let gate = folder.path().join("gate");
@@ -64,8 +61,7 @@ async fn pods_are_not_read_in_the_write_pause_and_end_in_concurrent_batches() ->
         while let Some(message) = messages.recv().await {
             let role = link.standby.get(&link.keys.role).await?;
             if at_activation.is_none() && role.is_some_and(|role| role.value == "primary") {
-                // The held message stops its whole connection, and with it any read that the block still needs.
-                await_true("the old primary has the block", HOLD_MAX, || is_blocked(old, "apps")).await.ok();
+                await_true("the old primary has the block", WAIT_TIMEOUT, || is_blocked(old, "apps")).await?;
                 // A reading of the Pods would begin now.
                 sleep(Duration::from_secs(1)).await;
                 at_activation = Some((old.sent_bytes().await?, round_trips.count()));
@@ -81,7 +77,6 @@ async fn pods_are_not_read_in_the_write_pause_and_end_in_concurrent_batches() ->
     let output = output?;
     ensure!(output.is_complete(), "{output:?}");
     stopped?;
-    ensure!(is_blocked(old, "apps").await?);
 
     let (at_stop, (sent, trips)) = at_stop.zip(at_activation).context("the pause was not measured")?;
     let (pause_bytes, ending_trips) = (sent - at_stop, round_trips.count() - trips);
