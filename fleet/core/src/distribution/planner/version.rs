@@ -14,6 +14,8 @@ use crate::distribution::names::hash;
 pub struct Versions {
     /// The hash of the stored Descriptions.
     pub installed: String,
+    /// Whether any Description is stored.
+    pub is_installed: bool,
     /// The hash of the rendered Descriptions, or `None` if a problem keeps the cluster unchanged.
     pub wanted: Option<String>,
     /// Whether any write is left that changes the child. The hashes can be equal while a HelmRelease is still outdated.
@@ -43,6 +45,7 @@ impl Versions {
             Some(Feed::of(&object)).filter(workload::is_workload)
         });
         Versions {
+            is_installed: !stored.is_empty(),
             installed: revision(stored),
             wanted: wanted.map(|specs| revision(specs.iter().collect())),
             is_outdated: actions.iter().any(|action| changes_version(installed, action, replicas)),

@@ -29,6 +29,9 @@ pub struct Rollout {
     attempts: BTreeMap<String, Attempt>,
     /// The clusters that lack the current version, and that a user has let the later stages pass.
     skipped: BTreeMap<String, Skip>,
+    /// The current stage has no cluster.
+    #[serde(rename = "hasEmptyStage", skip_serializing_if = "std::ops::Not::not")]
+    has_empty_stage: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
@@ -76,7 +79,7 @@ impl Rollout {
         // A failure stays even if its cluster is deselected, because the next cluster would fail in the same way.
         let failed =
             self.failed().filter(|_| !skips && !retries).map(|(name, attempt)| (name.clone(), attempt.clone()));
-        let mut next = Rollout { attempts: failed.collect(), skipped: BTreeMap::new() };
+        let mut next = Rollout { attempts: failed.collect(), ..Rollout::default() };
         let blocking_stage = self.current_stage(step).filter(|_| skips && self.failed().next().is_none());
         for member in &step.members {
             let is_failed = self.attempts.get(member.namespace).is_some_and(|attempt| attempt.failure.is_some());
@@ -104,6 +107,7 @@ impl Rollout {
             Some(stage) if !is_paused(step.subscription) => next.start(step, stage),
             _ => {}
         }
+        next.has_empty_stage = next.empty_stage(step).is_some();
         next
     }
 
@@ -141,7 +145,7 @@ impl Rollout {
 
     /// Whether no further cluster starts until a user acts.
     pub fn is_halted(&self, subscription: &Metadata) -> bool {
-        is_paused(subscription) || self.failed().next().is_some()
+        is_paused(subscription) || self.has_empty_stage || self.failed().next().is_some()
     }
 
     /// The next time at which the result can change although no watched object has.
@@ -180,8 +184,17 @@ impl Rollout {
     /// The first stage that the later ones wait for.
     fn current_stage(&self, step: &Step) -> Option<usize> {
         let awaited = step.members.iter().filter(|it| !self.is_updated(it) && !self.skipped.contains_key(it.namespace));
-        let stage = awaited.map(|member| member.stage).min()?;
-        Some(step.empty_stage_before(stage).unwrap_or(stage))
+        // An empty stage stops only changes, because its selector may be mistyped. A new cluster has nothing to lose.
+        let awaited_stage = |member: &Member| {
+            let is_change = member.versions.is_installed && !self.allows(member);
+            (0..member.stage).find(|&earlier| is_change && step.is_empty(earlier)).unwrap_or(member.stage)
+        };
+        awaited.map(awaited_stage).min()
+    }
+
+    /// The current stage, if it has no cluster.
+    fn empty_stage(&self, step: &Step) -> Option<usize> {
+        self.current_stage(step).filter(|&stage| step.is_empty(stage))
     }
 
     /// Whether a cluster has the current version, and the rollout does not wait for it.
@@ -216,9 +229,8 @@ impl Skip {
 }
 
 impl Step<'_> {
-    /// The first earlier stage without a cluster. It never passes, because its selector may be mistyped.
-    fn empty_stage_before(&self, stage: usize) -> Option<usize> {
-        (0..stage).find(|&earlier| self.members.iter().all(|member| member.stage != earlier))
+    fn is_empty(&self, stage: usize) -> bool {
+        self.members.iter().all(|member| member.stage != stage)
     }
 
     /// A hash of the wanted versions of all clusters but one.

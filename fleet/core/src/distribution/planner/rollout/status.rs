@@ -28,10 +28,7 @@ impl Rollout {
                 let clusters = count(step.members.len() as u64, "cluster");
                 (RolloutPhase::Complete, format!("the current version is in {clusters}"))
             }
-            (None, Some(member))
-                if !self.allows(member)
-                    && let Some(stage) = step.empty_stage_before(member.stage) =>
-            {
+            (None, Some(_)) if let Some(stage) = self.empty_stage(step) => {
                 let name = &step.strategy.stages[stage].name;
                 let advice = "correct its clusterAffinity or the clusters' labels and taints, or remove the stage";
                 (RolloutPhase::Stopped, format!("the stage {name} has no cluster to test the change; {advice}"))

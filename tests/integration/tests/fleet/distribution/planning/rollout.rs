@@ -118,6 +118,15 @@ fn deselecting_the_failed_cluster_or_losing_the_record_does_not_continue_the_rol
 }
 
 #[test]
+fn stage_without_clusters_lets_first_installations_pass() {
+    let rollout = json!({"rollout": {"stages": [with(&named(&["absent"]), json!({"name": "canary"}))]}});
+    let mut s = Simulation::with_workload(&["a", "b", "c"], 4, rollout);
+    assert_eq!(s.settle().rollout("phase"), "Complete");
+    assert_eq!(s.add_cluster("d").settle().images(), "v1 v1 v1 v1");
+    assert_eq!((s.set_image("v2").settle().images().as_str(), s.rollout("phase")), ("v1 v1 v1 v1", "Stopped"));
+}
+
+#[test]
 fn stage_without_clusters_stops_the_later_ones_until_it_is_corrected() {
     let stages = |clusters: &[&str]| {
         let stages = clusters.iter().map(|&name| with(&named(&[name]), json!({"name": name})));
