@@ -36,7 +36,7 @@ impl Reconciler {
         for (name, source) in existing.iter().filter(|(_, source)| !self.names.contains_key(source)) {
             if was_in_other_cluster(policy, name).await? {
                 let message = format!(
-                    "only the other cluster of the pair had this source. Create it here, or delete the \
+                    "this source is absent, perhaps since a failover. Create it here, or delete the \
                      PediaClusterLifecycle {name}"
                 );
                 selected.insert(source.clone(), Err(Problem::new("SourceNotFound", message)));
@@ -109,7 +109,7 @@ impl Reconciler {
     }
 }
 
-/// Whether a lifecycle's source was last seen in another cluster. Its absence then may not be a deletion, because
+/// Whether a lifecycle's source was last seen in another or an unknown cluster. Its absence then may not be a deletion, because
 /// lifecycles are replicated and some sources are not.
 async fn was_in_other_cluster(policy: &Policy<'_>, name: &str) -> Result<bool, Problem> {
     let watch = &policy.resources.lifecycles;
@@ -117,7 +117,7 @@ async fn was_in_other_cluster(policy: &Policy<'_>, name: &str) -> Result<bool, P
     let content = watch.client.load(&lifecycle).await?;
     Ok(content["metadata"]["annotations"][SOURCE_CLUSTER]
         .as_str()
-        .is_some_and(|uid| uid != policy.resources.cluster_uid))
+        .is_none_or(|uid| uid != policy.resources.cluster_uid))
 }
 
 async fn render_name(policy: &Policy<'_>, source: &Object) -> Name {
