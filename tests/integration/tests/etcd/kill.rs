@@ -20,7 +20,7 @@ use etcd_sync_harness::tools::EtcdVersion;
 const COUNTER: &[u8] = b"/registry/configmaps/apps/counter";
 const KEYS: usize = 6_000;
 fn kill_rounds() -> usize {
-    rounds(15, 200)
+    rounds(30, 200)
 }
 /// Number of rounds in which the daemon is killed during the first sync.
 const FIRST_SYNC_ROUNDS: usize = 6;
