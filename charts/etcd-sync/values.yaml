@@ -203,8 +203,9 @@ monitor:
   # reach /check can still compare keys. It shows key names, never values.
   tokenSecret: ""
   # Secret of the type kubernetes.io/tls: the monitor then answers over HTTPS, on port 443 of its Service. It reloads a renewed certificate.
-  # Prometheus requires the name etcd-sync-monitor.<namespace>.svc in it.
   tlsSecret: ""
+  # The name that Prometheus requires in that certificate. Empty: etcd-sync-monitor.<namespace>.svc.
+  tlsServerName: ""
   # Additional host names for requests without the token, such as the name of an Ingress. IP addresses and the Service's names always work.
   allowedHosts: []
   service:

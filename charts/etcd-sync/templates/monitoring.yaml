@@ -24,7 +24,7 @@ spec:
       tlsConfig:
         # Prometheus trusts the certificate itself, because the Secret may have no ca.crt.
         ca: {secret: {name: {{ quote . }}, key: tls.crt}}
-        serverName: {{ $app }}.{{ $.Release.Namespace }}.svc
+        serverName: {{ $.Values.monitor.tlsServerName | default (printf "%s.%s.svc" $app $.Release.Namespace) | quote }}
       {{- end }}
       {{- with and (eq $app "etcd-sync-monitor") $.Values.monitor.tokenSecret }}
       authorization:

@@ -94,6 +94,9 @@ fn monitor_tls_secret_enables_https() -> Result<()> {
         "ca": {"secret": {"name": "web", "key": "tls.crt"}}, "serverName": "etcd-sync-monitor.cpaas-system.svc",
     });
     assert_eq!(endpoint("etcd-sync-monitor")?["tlsConfig"], verified);
+    let named = Helm::new()?.render(NAMESPACE, &[args[0], args[1], "--set=monitor.tlsServerName=dr.example.com"])?;
+    let named = object(&named, "ServiceMonitor", "etcd-sync-monitor")?;
+    assert_eq!(named["spec"]["endpoints"][0]["tlsConfig"]["serverName"], "dr.example.com");
     ensure!(
         mounted_secret_name(&template(object(&objects, "Deployment", "etcd-sync")?)["spec"], "monitor-tls/tls.crt")
             .is_err()
