@@ -26,10 +26,7 @@ pub async fn repair(
     let mut store = SavedStore::default();
     let mut left = damaged;
     for _ in 0..ROUNDS_MAX {
-        let (containers, rest): (Vec<Damaged>, Vec<Damaged>) =
-            left.into_iter().partition(|one| one.is_container(history.scope));
-        let mut unsaved = repair_keys(&history, &mut store, Some(&space), containers).await?;
-        unsaved.extend(repair_keys(&history, &mut store, Some(&space), rest).await?);
+        let unsaved = repair_keys(&history, &mut store, Some(&space), left).await?;
         // The garbage collector and the namespace controller finish work that they have begun.
         tokio::time::sleep(SETTLE_TIME).await;
         left = scanner.scan().await?.damaged;

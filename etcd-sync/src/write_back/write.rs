@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_etcd::{Error, WriteError};
-use etcd_sync_core::object::encryption::Keyring;
+use common_kms::Encryption;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families::Item;
 use etcd_sync_pair::cluster::space::SpaceBudget;
@@ -24,16 +24,16 @@ const SETTLE_INTERVAL: Duration = Duration::from_millis(500);
 pub async fn write(
     destination: &Destination,
     scope: &Scope,
-    keyring: &Keyring,
+    encryption: &Encryption,
     plan: &mut WriteBackPlan,
 ) -> Result<()> {
     let items: Vec<Item> =
         plan.items.iter().map(|item| item.earlier.order.clone().existing(item.current.is_some())).collect();
     let planned: Vec<usize> = (0..items.len()).filter(|&index| plan.items[index].is_planned()).collect();
-    let fence = Restore { destination, scope, keyring, plan: RefCell::new(plan), changed: RefCell::default() };
+    let fence = Restore { destination, scope, plan: RefCell::new(plan), changed: RefCell::default() };
     let etcd = destination.etcd();
     let space = &SpaceBudget::new(etcd);
-    let writer = Writer { etcd, scope, items: &items, fence: &fence, space: Some(space) };
+    let writer = Writer { etcd, scope, encryption, items: &items, fence: &fence, space: Some(space) };
     let written = async {
         writer.write(&planned).await?;
         settle(&writer).await
@@ -51,7 +51,7 @@ pub async fn write(
 /// Watches the restored dependents for a while, and writes those again that disappear. The garbage collector may still
 /// treat their owner as deleted, and on a standby the synchronizer does not repair local keys.
 async fn settle(writer: &Writer<'_, Restore<'_>>) -> Result<()> {
-    let Restore { scope, keyring, plan, .. } = writer.fence;
+    let Restore { scope, plan, .. } = writer.fence;
     let mut stable_since = Instant::now();
     let mut rounds = 0;
     loop {
@@ -67,7 +67,7 @@ async fn settle(writer: &Writer<'_, Restore<'_>>) -> Result<()> {
             let found = values.try_next().await?.flatten();
             let item = &mut plan.borrow_mut().items[index];
             item.state = match found {
-                Some(found) => item.state_if_found(scope, keyring, &found),
+                Some(found) => item.state_if_found(scope, &writer.encryption.keyring, &found),
                 None if rounds == ROUNDS_MAX => State::Vanished,
                 None => State::ToRestore,
             };
@@ -86,7 +86,6 @@ async fn settle(writer: &Writer<'_, Restore<'_>>) -> Result<()> {
 struct Restore<'a> {
     destination: &'a Destination,
     scope: &'a Scope,
-    keyring: &'a Keyring,
     plan: RefCell<&'a mut WriteBackPlan>,
     /// The items that have changed, and are not skipped yet.
     changed: RefCell<Vec<usize>>,

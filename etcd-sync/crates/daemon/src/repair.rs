@@ -23,6 +23,7 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::damage::{ChangeTracker, Damaged};
+use etcd_sync_model::recovery::object;
 use etcd_sync_pair::damage::{History, ScannedHistory};
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::damaged_keys;
@@ -267,9 +268,13 @@ impl RepairState<'_> {
             }
         }
         // Repair namespaces and CRDs before their objects.
-        let is_container = |item: &Damaged| item.is_container(self.history.scope);
+        let is_container = |item: &Damaged| object::is_container(self.history.scope, &item.before.key);
         if damaged.iter().any(is_container) {
             damaged.retain(is_container);
+        }
+        // A wait would delay the repair of later deletion marks, so the deletions stay pending instead.
+        if write::awaits_discovery(&self.history, &damaged).await? {
+            damaged.retain(|item| item.damage_kind != DamageKind::Deleted);
         }
         let unsaved_keys = repair_keys(&self.history, &mut self.store, None, damaged.clone()).await?;
         let unsaved_keys: HashSet<Bytes> = unsaved_keys.into_iter().map(|item| item.before.key).collect();

@@ -14,7 +14,7 @@ use etcd_sync_core::link::reverted::save_ops;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::content::{self, CRDS, Kinds, NAMESPACES};
+use etcd_sync_core::scope::content::{self, Kinds};
 use etcd_sync_core::scope::profiles::Profiles;
 use etcd_sync_core::scope::{Decision, Scope};
 use serde::Serialize;
@@ -250,12 +250,6 @@ impl Damaged {
     /// Whether the object was deleted, replaced or marked for deletion.
     pub fn is_lost(&self) -> bool {
         self.damage_kind != DamageKind::Edited
-    }
-
-    /// Whether the object is a Namespace or CRD, which must be repaired before its contents.
-    pub fn is_container(&self, scope: &Scope) -> bool {
-        let relative = scope.split(&self.before.key).map(|(_, relative)| relative);
-        relative.is_some_and(|name| name.starts_with(NAMESPACES.as_bytes()) || name.starts_with(CRDS.as_bytes()))
     }
 
     /// The key in printable form.

@@ -7,14 +7,15 @@ use super::error::RepairError;
 use bytes::Bytes;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::link::fence::ensure_standby;
-use etcd_sync_core::link::foreign::{self, Damage};
+use etcd_sync_core::link::foreign::{self, Damage, DamageKind};
 use etcd_sync_model::damage::{Damaged, repair_txn};
 use etcd_sync_model::recovery::families::Item;
+use etcd_sync_model::recovery::order::stages;
 use etcd_sync_model::recovery::reverted::{partition_by_backup_capacity, record_edits_txn};
 use etcd_sync_pair::cluster::space::SpaceBudget;
 use etcd_sync_pair::damage::History;
 use etcd_sync_pair::saved::write::SavedStore;
-use etcd_sync_pair::write_back::{Fence, Sent, Write, WriteOutcome, Writer};
+use etcd_sync_pair::write_back::{Fence, Sent, Write, WriteOutcome, Writer, time_to_discover};
 
 /// Repairs keys, and saves each edit in the transaction that reverts it. Edits that cannot be saved are left in place,
 /// recorded and returned. A key that has changed since it was read is skipped.
@@ -32,6 +33,19 @@ pub async fn repair_keys(
     let entry = |one: &Damaged| (one.before.key.clone(), Some(Damage { unsaved: true, ..damage(history, one) }));
     record(history, &left.iter().map(entry).collect::<Vec<_>>()).await?;
     Ok(left)
+}
+
+/// Whether [`repair_keys`] would wait for the garbage collector's discovery. Only deleted keys can cause that.
+pub(super) async fn awaits_discovery(history: &History<'_>, damaged: &[Damaged]) -> Result<bool, RepairError> {
+    let History { standby, scope, encryption, .. } = *history;
+    let stages = stages(scope, &items(history, damaged), &Vec::from_iter(0..damaged.len()));
+    let crds = Vec::from_iter(stages.into_iter().flat_map(|stage| stage.crds));
+    Ok(!time_to_discover(standby, scope, encryption, &crds).await?.is_zero())
+}
+
+fn items(History { scope, encryption, .. }: &History<'_>, damaged: &[Damaged]) -> Vec<Item> {
+    let item = |one: &Damaged| Item::new(scope, &encryption.keyring, &one.before);
+    damaged.iter().map(|one| item(one).existing(one.damage_kind != DamageKind::Deleted)).collect()
 }
 
 /// Builds the ledger entry for a newly damaged key.
@@ -58,9 +72,9 @@ async fn write(
     damaged: &[Damaged],
 ) -> Result<Vec<Damaged>, RepairError> {
     let History { standby, scope, encryption, .. } = *history;
-    let items: Vec<Item> = damaged.iter().map(|one| Item::new(scope, &encryption.keyring, &one.before)).collect();
+    let items = items(history, damaged);
     let fence = Repair { history, damaged, skipped: Mutex::default() };
-    let writer = Writer { etcd: standby, scope, items: &items, fence: &fence, space };
+    let writer = Writer { etcd: standby, scope, encryption, items: &items, fence: &fence, space };
     writer.write(&Vec::from_iter(0..items.len())).await?;
     let skipped = fence.skipped();
     Ok(skipped.iter().filter(|(_, why)| **why == Skip::TooLarge).map(|(&index, _)| damaged[index].clone()).collect())

@@ -121,10 +121,7 @@ fn repair_txn_depends_on_role_and_revision() {
     let keys = StateKeys::new("default");
     let Event::Put(before) = put("/registry/namespaces/apps", 3) else { unreachable!() };
     let gone = Damaged::classify(&scope, &Keyring::none(), before.clone(), None).unwrap();
-    assert_eq!(
-        (gone.damage_kind, gone.current_revision, gone.is_container(&scope)),
-        (DamageKind::Deleted, StandbyRevision::ZERO, true)
-    );
+    assert_eq!((gone.damage_kind, gone.current_revision), (DamageKind::Deleted, StandbyRevision::ZERO));
     assert_eq!(Damaged::classify(&scope, &Keyring::none(), before.clone(), Some(&before)), None);
     let txn = repair_txn(&keys, scope.profiles(), &[&gone]);
     assert!(txn.compares.contains(&Compare::ModRevision { key: before.key, revision: 0 }));

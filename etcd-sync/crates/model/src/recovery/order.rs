@@ -1,8 +1,9 @@
 //! The order in which earlier values are written: CRDs, namespaces, other objects, workloads, volumes.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_sync_core::scope::{Scope, content};
 
 use super::families::{BATCH_KEYS_MAX, GENERATION_DELAY, Item, ItemBatch, order, pack};
@@ -10,9 +11,6 @@ use super::object::{self, VOLUMES};
 
 /// The size of a batch of unrelated keys. It leaves room in a transaction for the guards and markers.
 const BATCH_KEYS: usize = 120;
-
-/// The time that the garbage collector needs to watch the kinds of new CRDs. It discovers them every 30 seconds.
-pub const DISCOVERY_DELAY: Duration = Duration::from_secs(40);
 
 /// Batches that must be written before those of the next stage. Each batch should be one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +21,8 @@ pub struct Stage {
     pub is_unordered: bool,
     /// The time that the garbage collector needs to observe the previous stages.
     pub delay: Duration,
+    /// The keys of the CRDs whose kinds the garbage collector must watch first.
+    pub crds: Vec<Bytes>,
 }
 
 /// Orders the items with the `wanted` indexes.
@@ -85,7 +85,6 @@ fn stages_by_kind(scope: &Scope, items: &[Item], wanted: &[usize]) -> Vec<Stage>
     let namespaces = pack(items, namespaces, BATCH_KEYS_MAX);
     let after_crds = if crds.is_empty() { Duration::ZERO } else { GENERATION_DELAY };
     let delay = |number: usize| match number {
-        0 if needs_discovery(scope, items, &crds, &related) => DISCOVERY_DELAY,
         0 if childless.is_empty() => after_crds,
         0 => Duration::ZERO,
         _ => GENERATION_DELAY,
@@ -94,27 +93,24 @@ fn stages_by_kind(scope: &Scope, items: &[Item], wanted: &[usize]) -> Vec<Stage>
         batches: pack(items, families, BATCH_KEYS_MAX),
         is_unordered: false,
         delay: delay(number),
+        crds: if number == 0 { crds_of_middle_generations(scope, items, &related) } else { Vec::new() },
     });
-    let unordered = |batches| Stage { batches, is_unordered: true, delay: Duration::ZERO };
+    let unordered = |batches| Stage { batches, is_unordered: true, delay: Duration::ZERO, crds: Vec::new() };
     let chunks = |indexes: &[usize]| unordered(pack(items, indexes.iter().map(|&index| vec![index]), BATCH_KEYS));
     let workloads = Stage { delay: after_crds, ..chunks(&childless) };
     let first = [chunks(&crds), unordered(namespaces), chunks(&retained), chunks(&unrelated), workloads];
     first.into_iter().chain(generations).chain([chunks(&volumes)]).filter(|stage| !stage.batches.is_empty()).collect()
 }
 
-/// Whether an object of an absent CRD has both its owner and a dependent among the `related` items.
+/// The keys of the CRDs of those `related` items that have an owner, and get a dependent back.
 ///
-/// If the garbage collector sees that dependent before it watches the object's kind, it looks the object up. It then finds
-/// the object's owner in its cache of deleted ones, and deletes the object.
-fn needs_discovery(scope: &Scope, items: &[Item], crds: &[usize], related: &[usize]) -> bool {
-    let absent = crds.iter().map(|&index| &items[index]).filter(|crd| !crd.exists);
-    let absent: HashSet<_> = absent.map(|crd| &crd.key).collect();
+/// If the garbage collector sees that dependent before it watches the item's kind, it looks the item up. It then finds
+/// the item's owner in its cache of deleted ones, and deletes the item.
+fn crds_of_middle_generations(scope: &Scope, items: &[Item], related: &[usize]) -> Vec<Bytes> {
     let related = || related.iter().map(|&index| &items[index]);
-    let uids: HashSet<&String> = related().map(|item| &item.uid).collect();
-    let owners: HashSet<&String> = related().flat_map(|item| &item.owners).collect();
-    related().any(|item| {
-        owners.contains(&item.uid)
-            && item.owners.iter().any(|owner| uids.contains(owner))
-            && object::containers(scope, &item.key).any(|key| absent.contains(&key))
-    })
+    let owners_of_absent: HashSet<&String> =
+        related().filter(|item| !item.exists).flat_map(|item| &item.owners).collect();
+    let middle = related().filter(|item| !item.owners.is_empty() && owners_of_absent.contains(&item.uid));
+    let containers = middle.flat_map(|item| object::containers(scope, &item.key));
+    Vec::from_iter(BTreeSet::from_iter(containers.filter(|key| object::is_crd(scope, key))))
 }

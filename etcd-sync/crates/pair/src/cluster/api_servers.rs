@@ -5,7 +5,7 @@ use std::time::Duration;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
 use common_runtime::clock::now_ms;
-use etcd_sync_core::etcd::kv::{KeyRange, Revision, printable};
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::object::lease::Lease;
 use etcd_sync_core::scope::Scope;
@@ -14,6 +14,8 @@ use tokio::time::{Instant, sleep};
 const ENDPOINT_LEASES: &str = "masterleases/";
 const IDENTITY_LEASES: &str = "leases/kube-system/apiserver-";
 
+/// The time between two renewals of a lease.
+pub const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// The time within which a running API server renews a lease.
 pub const RENEWAL_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -76,17 +78,22 @@ pub async fn is_running_below(
 /// Whether an API server renews a lease after the revision `since`. That of a killed server remains for a while.
 pub async fn await_renewal(etcd: &Etcd, scope: &Scope, since: Revision) -> Result<bool, Error> {
     let deadline = Instant::now() + RENEWAL_TIMEOUT;
-    let ranges = [ENDPOINT_LEASES, IDENTITY_LEASES].map(|directory| scope.ranges_below(directory)).concat();
     while Instant::now() < deadline {
-        for range in ranges.iter().cloned() {
-            let found = etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: true, revision: 0 }).await?.kvs;
-            if found.iter().any(|lease| lease.mod_revision > since) {
-                return Ok(true);
-            }
+        if newest_lease(etcd, scope).await?.is_some_and(|lease| lease.mod_revision > since) {
+            return Ok(true);
         }
         sleep(POLL_INTERVAL).await;
     }
     Ok(false)
+}
+
+/// The key of the lease that an API server has renewed last, without its value.
+pub async fn newest_lease(etcd: &Etcd, scope: &Scope) -> Result<Option<KeyValue>, Error> {
+    let mut leases = Vec::new();
+    for range in [ENDPOINT_LEASES, IDENTITY_LEASES].map(|directory| scope.ranges_below(directory)).concat() {
+        leases.extend(etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: true, revision: 0 }).await?.kvs);
+    }
+    Ok(leases.into_iter().max_by_key(|lease| lease.mod_revision))
 }
 
 /// With `--endpoint-reconciler-type=none`, a server has only its identity Lease.

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use common_etcd::{Error, Etcd, WriteError};
+use common_kms::Encryption;
 use common_runtime::retry;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::families::Item;
-use etcd_sync_model::recovery::order::{DISCOVERY_DELAY, Stage, stages};
+use etcd_sync_model::recovery::order::{Stage, stages};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use tokio::time::sleep;
 use tracing::info;
 
+use super::discovery::time_to_discover;
 use super::fence::{Fence, Write, WriteBackError, WriteOutcome};
 use crate::cluster::space::{SpaceBudget, growth};
 
@@ -28,6 +30,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub struct Writer<'a, F> {
     pub etcd: &'a Etcd,
     pub scope: &'a Scope,
+    pub encryption: &'a Encryption,
     pub items: &'a [Item],
     pub fence: &'a F,
     /// `None` for the synchronizer, which has its own budget.
@@ -38,11 +41,14 @@ impl<F: Fence> Writer<'_, F> {
     /// Writes the items with these indexes: CRDs first, and owners before their dependents.
     pub async fn write(&self, wanted: &[usize]) -> Result<(), F::Error> {
         for stage in stages(self.scope, self.items, wanted) {
-            if stage.delay == DISCOVERY_DELAY {
-                info!(seconds = stage.delay.as_secs(), "waiting until the garbage collector watches the restored CRDs");
+            let discovery = time_to_discover(self.etcd, self.scope, self.encryption, &stage.crds).await;
+            let discovery = discovery.map_err(WriteBackError::Read)?;
+            if !discovery.is_zero() {
+                info!(seconds = discovery.as_secs(), "waiting until the garbage collector watches the restored CRDs");
             }
-            if !stage.delay.is_zero() {
-                sleep(stage.delay).await;
+            let delay = stage.delay.max(discovery);
+            if !delay.is_zero() {
+                sleep(delay).await;
             }
             self.write_stage(&stage).await?;
         }

@@ -58,6 +58,7 @@ impl<'a> StoppedStandby<'a> {
         let writer = Writer {
             etcd: &pair.standby,
             scope,
+            encryption,
             items: &items,
             fence: &Rewind { standby: self, changes },
             space: Some(&space),

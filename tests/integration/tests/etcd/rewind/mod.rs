@@ -1,6 +1,7 @@
 //! The undo log, `rewind list` and `rewind restore` on real etcds. `failover::rewind` tests `failover --to`.
 
 mod cost;
+mod discovery;
 mod gaps;
 mod large_history;
 mod log;

@@ -123,14 +123,13 @@ fn chain_through_a_restored_crd_waits_for_the_garbage_collectors_discovery() {
         owned("example.com/widgets/shop/a", "deployments/shop/web"),
         owned("secrets/shop/a", "example.com/widgets/shop/a"),
     ];
-    let delayed = |values: &[KeyValue]| {
-        let stage = stages(values).into_iter().find(|stage| stage.delay == order::DISCOVERY_DELAY);
-        stage.map(|stage| stage.batches.concat())
-    };
-    assert_eq!(delayed(&values), Some(vec![1, 2]));
-    for omitted in [0, 1, 3] {
-        assert_eq!(delayed(&[&values[..omitted], &values[omitted + 1..]].concat()), None, "{omitted}");
+    let crds = |values: &[KeyValue]| Vec::from_iter(stages(values).into_iter().flat_map(|stage| stage.crds));
+    // An earlier call may have written the CRD, and the root too.
+    for written in 0..=2 {
+        assert_eq!(crds(&values[written..]), [values[0].key.clone()], "{written}");
     }
+    assert!(crds(&values[..3]).is_empty());
+    assert!(crds(&[plain("example.com/widgets/shop/a"), values[3].clone()]).is_empty());
 }
 
 #[test]
