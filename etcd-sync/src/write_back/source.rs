@@ -23,8 +23,10 @@ pub struct Offer {
     pub unrelated: Option<UnrelatedDeletions>,
     /// The candidates, still without the primary's present values.
     pub candidates: Vec<Candidate>,
-    /// Keys with an earlier value that was not read, because the selection cannot need it.
+    /// Keys whose earlier value was not read, because the selection cannot need it. Only the primary knows if they exist.
     pub unread: Vec<Bytes>,
+    /// The number of further such keys, which the source knows to be deleted.
+    pub unread_deleted: u64,
     /// Warnings about objects that the plan may lack, or should not have.
     pub notes: Vec<String>,
     /// The source may lack keys that should be restored.

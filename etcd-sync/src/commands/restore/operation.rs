@@ -118,7 +118,7 @@ impl<F: AsyncFn() -> Result<Source>> Operation for Restore<'_, F> {
             Destination::Standby(pair) => _ = move_roles(&pair.standby).await?,
         }
         report.is_begun = true;
-        let written = write(&destination, &facts.scope, self.request.keyring, &mut report.chosen).await;
+        let written = write(&destination, &facts.scope, self.encryption, &mut report.chosen).await;
         for item in report.chosen.items.iter().filter(|_| self.config.log.detail) {
             tracing::info!(key = %printable(&item.earlier.key), state = ?item.state, "restored");
         }
@@ -167,6 +167,7 @@ impl<F> Restore<'_, F> {
             now_ms: now_ms(),
         };
         let mut plan = Box::pin(reader.plan(options, candidates, &offer.unread)).await?;
+        plan.unselected += offer.unread_deleted;
         // A snapshot offers only some of its other keys, so their number would mislead.
         if offer.snapshot.is_some() {
             plan.unselected = 0;

@@ -52,6 +52,9 @@ impl Changes<'_> {
     ) -> Result<Values> {
         let keys = unapplied_keys(self.pair, self.scope, applied, has_same_history).await;
         let keys = keys.context("the clusters cannot be compared")?;
+        if keys.is_empty() {
+            return Ok(Values::new());
+        }
         let local =
             local_keys(&self.pair.standby, &self.pair.keys).await.context("the standby's record cannot be read")?;
         self.read_values(&self.pair.standby, keys, read_at.get(), |key| local.contains(key)).await

@@ -17,7 +17,7 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::record::ledgers::verify_witness;
 use etcd_sync_pair::spool::Spool;
 use etcd_sync_session::BRAKE_WINDOW_MS;
-use etcd_sync_undo_log::{Blob, EarlierValue, Ending, Entry, Moment, Target as Asked, Unreachable, Version};
+use etcd_sync_undo_log::{Blob, EarlierValue, Ending, Entry, EntryKind, Moment, Target as Asked, Unreachable, Version};
 
 use super::changes::{Changes, Values};
 use super::flags::SourceArgs;
@@ -74,28 +74,35 @@ pub(super) async fn read(config: &Config, target: &Target, options: &SourceArgs,
     Ok(offer)
 }
 
-/// Loads the values that are `needed` for the moment `to`. Returns the other keys that have changed since.
+/// Loads the values that are `needed` for the moment `to`. Returns the other keys that have changed since, and whether
+/// the last recorded change has deleted each.
 async fn load_values(
     logs: &mut Logs,
     to: Option<&When>,
     unapplied: &Values,
     needed: impl Fn(&BTreeSet<Bytes>) -> BTreeSet<Bytes>,
-) -> Result<BTreeSet<Bytes>> {
+) -> Result<BTreeMap<Bytes, bool>> {
     // After a gap, the primary's history can add keys, on which the need for others depends.
     let recorded = to.map(|to| logs.find(to)).transpose()?.and_then(|(StoredHistory { history, .. }, asked)| {
         let revision = history.resolve(asked).ok()?.revision;
         history.gaps().all(|gap| gap.after.revision < revision).then_some((history, revision))
     });
-    let Some((history, revision)) = recorded else { return logs.load_values(|_| true).await.map(|()| BTreeSet::new()) };
+    let Some((history, revision)) = recorded else { return logs.load_values(|_| true).await.map(|()| BTreeMap::new()) };
     let may_be_later = |entry: &Entry| entry.revision == 0 || PrimaryRevision(entry.revision) > revision;
-    let mut keys = BTreeSet::from_iter(unapplied.keys().cloned());
+    let mut keys = BTreeMap::from_iter(unapplied.keys().map(|key| (key.clone(), false)));
     let listed = history.for_each_commit(|commit| {
-        keys.extend(commit.entries.into_iter().filter(may_be_later).map(|entry| Bytes::copy_from_slice(&entry.key)));
+        for entry in commit.entries.into_iter().filter(may_be_later) {
+            let is_deleted = keys.entry(Bytes::copy_from_slice(&entry.key)).or_default();
+            if entry.revision > 0 {
+                *is_deleted = entry.kind() == EntryKind::Deleted && !entry.is_leased;
+            }
+        }
     });
     listed.or_else(refuse)?;
-    let needed = needed(&keys);
+    let needed = needed(&keys.keys().cloned().collect());
     logs.load_values(|entry| may_be_later(entry) && needed.contains(&entry.key)).await?;
-    Ok(&keys - &needed)
+    keys.retain(|key, _| !needed.contains(key));
+    Ok(keys)
 }
 
 /// The copies of the keys whose changes have not reached the standby. Empty unless the record is a streaming standby's.
@@ -124,8 +131,8 @@ struct Reader<'a> {
     changes: Changes<'a>,
     unapplied: Values,
     has_same_history: bool,
-    /// The keys whose values may be empty, because the command does not need them.
-    unread: BTreeSet<Bytes>,
+    /// The keys whose values may be empty, because the command does not need them. See [`load_values`].
+    unread: BTreeMap<Bytes, bool>,
 }
 
 impl Reader<'_> {
@@ -164,9 +171,15 @@ impl Reader<'_> {
             Candidate::needs_last(self.changes.scope, key).then(|| Bytes::copy_from_slice(&version.value))
         };
         let last = stored.history.replay_deletions(moment.revision, copy_if_needed).or_else(refuse)?.values;
-        let unread = earlier.values.extract_if(.., |key, _| self.unread.contains(key));
+        let unread = earlier.values.extract_if(.., |key, _| self.unread.contains_key(key));
         let restorable = unread.filter(|(key, value)| value.version.is_some() && !later.contains_key(key));
-        offer.unread = restorable.map(|(key, _)| key).collect();
+        for (key, _) in restorable {
+            if self.unapplied.contains_key(&key) {
+                offer.unread.push(key);
+            } else {
+                offer.unread_deleted += u64::from(self.unread[&key]);
+            }
+        }
         offer.candidates = candidates(earlier.values, (&later, &otherwise), &last)?;
         Ok(offer)
     }

@@ -11,7 +11,6 @@ use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::snapshot::ClusterSnapshot;
 use etcd_sync_pair::read::read_within;
-use etcd_sync_pair::record::snapshot::read_snapshot;
 use etcd_sync_pair::undo_log::{AllSpans, LogError, Segments, load_all};
 use etcd_sync_undo_log::{Ending, Entry, History, Moment, Reach, Target, Unreachable, Unreadable};
 
@@ -49,7 +48,6 @@ pub(super) struct StoredHistory {
 impl Logs {
     /// Reads the log of `first`, and that of `second` if the pair has switched. [`Logs::load_values`] must follow.
     pub(super) async fn read(config: &Config, first: &Etcd, second: Option<&Etcd>, args: HistoryArgs) -> Result<Logs> {
-        let keys = StateKeys::new(&config.link);
         let spans = read_one(config, first, args).await?;
         if spans.record.checkpoint.get()?.is_some_and(|checkpoint| !config.accepts_scope(&checkpoint.scope)) {
             return refuse(OtherScope);
@@ -63,7 +61,7 @@ impl Logs {
         };
         logs.add(spans);
         if let Some(second) = second
-            && (!is_standby(&logs.record) || read_snapshot(first, &keys).await?.rejoin.exists())
+            && (!is_standby(&logs.record) || logs.record.rejoin.exists())
         {
             match read_within(ANSWER_TIMEOUT, second.identity()).await {
                 Ok(_) => logs.add(read_one(config, second, args).await?),
