@@ -1,46 +1,11 @@
 //! The names that kubectl accepts for a resource.
 
+use common_decode::kinds::built_in_kinds;
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::definition::Version;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::plural::{Spelling, plural};
 use etcd_sync_model::recovery::fields::{Fields, Path};
-
-/// Source: the methods `ShortNames` in kubernetes/pkg/registry and in apiextensions-apiserver.
-const SHORT_NAMES: [(&str, &str); 29] = [
-    ("cj", "cronjobs"),
-    ("cm", "configmaps"),
-    ("crd", "customresourcedefinitions"),
-    ("crds", "customresourcedefinitions"),
-    ("csr", "certificatesigningrequests"),
-    ("deploy", "deployments"),
-    ("ds", "daemonsets"),
-    ("ep", "endpoints"),
-    ("ev", "events"),
-    ("hpa", "horizontalpodautoscalers"),
-    ("ing", "ingresses"),
-    ("ip", "ipaddresses"),
-    ("limits", "limitranges"),
-    ("netpol", "networkpolicies"),
-    ("no", "nodes"),
-    ("ns", "namespaces"),
-    ("pc", "priorityclasses"),
-    ("pdb", "poddisruptionbudgets"),
-    ("po", "pods"),
-    ("pv", "persistentvolumes"),
-    ("pvc", "persistentvolumeclaims"),
-    ("quota", "resourcequotas"),
-    ("rc", "replicationcontrollers"),
-    ("rs", "replicasets"),
-    ("sa", "serviceaccounts"),
-    ("sc", "storageclasses"),
-    ("sts", "statefulsets"),
-    ("svc", "services"),
-    ("vac", "volumeattributesclasses"),
-];
-
-/// Common built-in resources that have no short name.
-const OTHER_RESOURCES: [&str; 6] = ["clusterrolebindings", "clusterroles", "jobs", "rolebindings", "roles", "secrets"];
 
 /// Splits a normalized name, or that of a CRD, into the kind or resource and the group.
 pub fn split(name: &str) -> (&str, Option<&str>) {
@@ -54,8 +19,7 @@ pub fn names_resource(kind: &str, resource: &str) -> bool {
 
 /// Whether a normalized name is known to be that of a built-in resource.
 pub fn is_built_in(wanted: &str) -> bool {
-    let mut resources = SHORT_NAMES.into_iter().map(|(_, resource)| resource).chain(OTHER_RESOURCES);
-    resources.any(|resource| names_resource(wanted, resource))
+    built_in_kinds().iter().any(|kind| names_resource(wanted, &kind.resource.resource))
 }
 
 /// Returns a name in lower case, without its version, and with the plural for a built-in short name.
@@ -65,8 +29,10 @@ pub fn normalize(wanted: &str) -> String {
     if parts.get(1).is_some_and(|version| Version::of(version) != Version::default()) {
         parts.remove(1);
     }
-    if let Some((_, resource)) = SHORT_NAMES.iter().find(|(short, _)| parts.first() == Some(short)) {
-        parts[0] = resource;
+    if let Some(first) = parts.first_mut()
+        && let Some(kind) = built_in_kinds().iter().find(|kind| kind.short_names.iter().any(|short| short == *first))
+    {
+        *first = &kind.resource.resource;
     }
     parts.join(".")
 }

@@ -14,9 +14,6 @@ use jiff::{Timestamp, ToSpan};
 /// No valid moment is longer.
 const TEXT_BYTES_MAX: usize = 64;
 
-const EXPECTED: &str = "expected a duration (10m), a time (14:02:10, 2026-03-01 14:02:10 or 2026-03-01T14:02:10Z) or \
-                        revision:N";
-
 /// A moment as the operator wrote it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct When {
@@ -55,7 +52,7 @@ pub enum BadTime {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{EXPECTED}")]
+#[error("expected a duration (10m), a time (14:02:10, 2026-03-01 14:02:10 or 2026-03-01T14:02:10Z) or revision:N")]
 pub struct InvalidWhen;
 
 impl FromStr for When {

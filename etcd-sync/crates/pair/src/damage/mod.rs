@@ -12,7 +12,6 @@ use bytes::Bytes;
 use common_etcd::{Etcd, Watch, WatchError, WatchMessage};
 use common_kms::Encryption;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
-use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::link::foreign::DamageKind;
 use etcd_sync_core::link::state::{Checkpoint, Phase, StateKeys};
 use etcd_sync_core::object::Header;
@@ -25,9 +24,10 @@ use futures_util::stream::{StreamExt, TryStreamExt, iter};
 use tokio::time::{Instant, timeout};
 
 use self::leader::{examined_revision, is_compacted};
-use self::past::{Past, get_current, read_past};
+use self::past::{Past, read_past};
 use self::recorded::RecordedDamage;
 use crate::cluster::history_size;
+use crate::cluster::read::get_at;
 use crate::record::ledgers::{damaged_keys, is_link_write};
 use crate::record::snapshot::read_snapshot;
 
@@ -199,9 +199,7 @@ impl<'a> History<'a> {
     /// Extends the scan up to `head`. Fails if a compaction has removed values that the tracker may need.
     async fn extend(&self, scanned: &mut ScannedHistory<'a>, head: StandbyRevision) -> Result<(), HistoryError> {
         self.track_changes_between(scanned.head + 1, head, &mut scanned.tracker).await?;
-        self.standby
-            .read(ReadRange::single(self.keys.checkpoint.clone(), true, scanned.base.max(StandbyRevision(1)).get()))
-            .await?;
+        get_at(self.standby, self.keys.checkpoint.clone(), scanned.base.max(StandbyRevision(1)).get()).await?;
         scanned.head = head;
         Ok(())
     }
@@ -340,8 +338,8 @@ impl<'a> History<'a> {
                 return Ok(false);
             }
             for key in Kinds::default().keys_of(self.scope, owner, &one.before.key) {
-                let waiting = get_current(self.standby, self.keys.waiting_entry(&key)).await?;
-                if waiting.is_some() || get_current(self.standby, key).await?.is_some_and(|kv| is_owner(&kv)) {
+                let waiting = get_at(self.standby, self.keys.waiting_entry(&key), 0).await?;
+                if waiting.is_some() || get_at(self.standby, key, 0).await?.is_some_and(|kv| is_owner(&kv)) {
                     return Ok(false);
                 }
             }
@@ -370,7 +368,7 @@ impl<'a> History<'a> {
         let created = before.create_revision;
         // An entry that is older than the object is about an earlier object of that name.
         let is_for_this_object = |entry: KeyValue| entry.mod_revision >= created;
-        let read_edited_entry = async || get_current(self.standby, self.keys.edited_entry(key)).await;
+        let read_edited_entry = async || get_at(self.standby, self.keys.edited_entry(key), 0).await;
         let may_be_copy =
             tracker.may_be_copy(StandbyRevision(created)) || read_edited_entry().await?.is_some_and(is_for_this_object);
         let Ok(checkpoint) = Checkpoint::read(checkpoint.as_ref()).get() else { return Ok(Past::Unknown) };
@@ -388,9 +386,9 @@ impl<'a> History<'a> {
         revision: StandbyRevision,
     ) -> Result<bool, HistoryError> {
         let (current, local_entry, edited_entry) = tokio::try_join!(
-            get_current(self.standby, key.clone()),
-            get_current(self.standby, self.keys.local_entry(key)),
-            get_current(self.standby, self.keys.edited_entry(key))
+            get_at(self.standby, key.clone(), 0),
+            get_at(self.standby, self.keys.local_entry(key), 0),
+            get_at(self.standby, self.keys.edited_entry(key), 0)
         )?;
         let is_local_object = |kv: KeyValue| {
             StandbyRevision(kv.create_revision) <= revision && !tracker.may_be_copy(StandbyRevision(kv.create_revision))
@@ -419,14 +417,14 @@ impl<'a> History<'a> {
             (Some(false), Some(false)) if is_streaming => Ok(true),
             // Use the current ledger. Either the history is compacted, or a copy was running, and a copy treats an
             // object that both clusters have as synchronized.
-            _ => Ok(get_current(self.standby, self.keys.local_entry(&object.key)).await?.is_some()),
+            _ => Ok(get_at(self.standby, self.keys.local_entry(&object.key), 0).await?.is_some()),
         }
     }
 
     /// Compares a key's current value with `before`; `None` if it needs no repair.
     pub async fn compare(&self, before: KeyValue) -> Result<Option<Damaged>, HistoryError> {
-        let now = get_current(self.standby, before.key.clone()).await?;
-        if now.is_none() && get_current(self.standby, self.keys.waiting_entry(&before.key)).await?.is_some() {
+        let now = get_at(self.standby, before.key.clone(), 0).await?;
+        if now.is_none() && get_at(self.standby, self.keys.waiting_entry(&before.key), 0).await?.is_some() {
             return Ok(None);
         }
         let values: Vec<KeyValue> = [Some(before.clone()), now.clone()].into_iter().flatten().collect();

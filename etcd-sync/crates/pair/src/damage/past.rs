@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
-use etcd_sync_core::etcd::request::ReadRange;
 
-use super::HistoryError;
+use crate::cluster::read::get_at;
 
 /// A result that depends on a past revision.
 pub(super) enum Past<T> {
@@ -14,13 +13,9 @@ pub(super) enum Past<T> {
     Unknown,
 }
 
-pub(super) async fn read_past(standby: &Etcd, key: Bytes, revision: Revision) -> Result<Past<KeyValue>, HistoryError> {
-    match standby.read(ReadRange::single(key, false, revision)).await {
+pub(super) async fn read_past(standby: &Etcd, key: Bytes, revision: Revision) -> Result<Past<KeyValue>, Error> {
+    match get_at(standby, key, revision).await {
         Err(Error::Compacted { .. }) => Ok(Past::Unknown),
-        page => Ok(Past::Read(page?.kvs.into_iter().next())),
+        found => found.map(Past::Read),
     }
-}
-
-pub(super) async fn get_current(standby: &Etcd, key: Bytes) -> Result<Option<KeyValue>, HistoryError> {
-    Ok(standby.get(&key).await?.0)
 }

@@ -9,7 +9,8 @@ use etcd_sync_model::damage::ChangeTracker;
 use futures_util::FutureExt;
 use futures_util::stream::{StreamExt, TryStreamExt, iter};
 
-use super::{History, Past, READS_AT_ONCE, get_current, read_past};
+use super::{History, Past, READS_AT_ONCE, read_past};
+use crate::cluster::read::get_at;
 use crate::record::ledgers::is_link_write;
 
 /// The maximum number of past revisions to read for one key. The leader records a change within a few revisions.
@@ -59,8 +60,8 @@ impl<'a> History<'a> {
 
     async fn find_first_change(&self, key: &Bytes) -> Result<FirstChange, HistoryError> {
         let (entry, current) = tokio::try_join!(
-            get_current(self.standby, self.keys.edited_entry(key)),
-            get_current(self.standby, key.clone())
+            get_at(self.standby, self.keys.edited_entry(key), 0),
+            get_at(self.standby, key.clone(), 0)
         )?;
         // The leader has replaced the entry in the meantime.
         let Some((damage, recorded_at)) = entry.and_then(|kv| Some((Damage::decode(&kv.value)?, kv.mod_revision)))
@@ -68,7 +69,7 @@ impl<'a> History<'a> {
             return Ok(FirstChange::Repaired);
         };
         if let Some(current) = current
-            && self.is_link_write(StandbyRevision(current.mod_revision)).await? == Some(true)
+            && is_link_write(self.standby, self.keys, StandbyRevision(current.mod_revision)).await? == Some(true)
         {
             return Ok(FirstChange::Repaired);
         }
@@ -102,13 +103,13 @@ impl<'a> History<'a> {
             };
             if std::mem::take(&mut was_absent) {
                 // The leader deletes another client's object before it writes the primary's.
-                if self.is_link_write(at + 1).await? == Some(true) {
+                if is_link_write(self.standby, self.keys, at + 1).await? == Some(true) {
                     return Ok(FirstChange::NotFound);
                 }
                 may_be_absent = false;
             }
             first = next_change;
-            match self.is_link_write(StandbyRevision(version.mod_revision)).await? {
+            match is_link_write(self.standby, self.keys, StandbyRevision(version.mod_revision)).await? {
                 Some(false) => {
                     next_change = Some(StandbyRevision(version.mod_revision));
                     at = StandbyRevision(version.mod_revision - 1);
@@ -119,9 +120,5 @@ impl<'a> History<'a> {
         }
         // Controllers may have written any number of statuses before the damage, so the oldest version read is used.
         Ok(first.filter(|_| !may_be_absent).map_or(FirstChange::NotFound, FirstChange::At))
-    }
-
-    async fn is_link_write(&self, revision: StandbyRevision) -> Result<Option<bool>, HistoryError> {
-        Ok(is_link_write(self.standby, self.keys, revision).await?)
     }
 }
