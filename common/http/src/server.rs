@@ -8,13 +8,14 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderValue, Request, StatusCode};
+use common_runtime::lock;
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -86,6 +87,8 @@ impl Default for Limits {
 pub struct Peer {
     id: u64,
     limiter: SharedLimiter,
+    /// The client's address.
+    pub address: IpAddr,
     /// Whether the connection is encrypted.
     pub tls: bool,
     /// The certificate chain of a client that has proved to have its key. Nothing else about it is verified yet.
@@ -203,7 +206,10 @@ async fn accept(listener: TcpListener, site: ConnectionConfig, shutdown: impl Fu
 fn register(limiter: &SharedLimiter, from: IpAddr, tls: bool) -> (ConnectionGuard, oneshot::Receiver<()>) {
     let (handle, evicted) = oneshot::channel();
     let id = lock(limiter).insert(from, handle);
-    (ConnectionGuard(Peer { id, limiter: Arc::clone(limiter), tls, certificates: Arc::default() }), evicted)
+    (
+        ConnectionGuard(Peer { id, limiter: Arc::clone(limiter), address: from, tls, certificates: Arc::default() }),
+        evicted,
+    )
 }
 
 async fn serve_connection(
@@ -313,8 +319,4 @@ async fn wait_forever_if_authenticated(peer: &Peer) {
     if peer.is_authenticated() {
         std::future::pending::<()>().await;
     }
-}
-
-fn lock(limiter: &SharedLimiter) -> std::sync::MutexGuard<'_, ConnectionLimiter<oneshot::Sender<()>>> {
-    limiter.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -121,21 +121,18 @@ impl LeaderLease {
             lease_transitions: Some(old.lease_transitions.unwrap_or(0) + i32::from(changes && found.is_some())),
             ..old
         };
-        let operation = "write the Lease of the leader";
-        match found {
-            Some(lease) => {
-                let lease = Lease { spec: Some(spec), ..lease };
-                self.cluster
-                    .request(operation, self.api.replace(&self.name, &PostParams::default(), &lease))
-                    .await
-                    .map(drop)
+        let exists = found.is_some();
+        let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
+        let lease = Lease { metadata: found.map_or(metadata, |found| found.metadata), spec: Some(spec) };
+        let params = PostParams::default();
+        let write = async {
+            if exists {
+                self.api.replace(&self.name, &params, &lease).await
+            } else {
+                self.api.create(&params, &lease).await
             }
-            None => {
-                let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
-                let lease = Lease { metadata, spec: Some(spec) };
-                self.cluster.request(operation, self.api.create(&PostParams::default(), &lease)).await.map(drop)
-            }
-        }
+        };
+        self.cluster.request("write the Lease of the leader", write).await.map(drop)
     }
 }
 

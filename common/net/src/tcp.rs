@@ -55,16 +55,7 @@ fn interleave(addresses: &[SocketAddr]) -> Vec<SocketAddr> {
             family.push(address);
         }
     }
-    let mut ordered = Vec::with_capacity(first.len() + second.len());
-    let mut first = first.into_iter();
-    let mut second = second.into_iter();
-    loop {
-        let pair = [first.next(), second.next()];
-        if pair == [None, None] {
-            return ordered;
-        }
-        ordered.extend(pair.into_iter().flatten());
-    }
+    (0..addresses.len()).flat_map(|turn| [first.get(turn), second.get(turn)]).flatten().copied().collect()
 }
 
 fn failure(problems: &[(SocketAddr, io::Error)]) -> String {

@@ -1,10 +1,12 @@
 //! The remaining time of a wait, in one line of the terminal that is overwritten every second.
 
 use std::io::{IsTerminal, Write};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinHandle;
+
+use crate::lock;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -26,7 +28,7 @@ impl Countdown {
         let redraw = async {
             loop {
                 tokio::time::sleep(INTERVAL).await;
-                lock().draw();
+                lock(&LINE).draw();
             }
         };
         let countdown = Countdown(std::io::stderr().is_terminal().then(|| tokio::spawn(redraw)));
@@ -37,7 +39,7 @@ impl Countdown {
     /// Replaces the text and the remaining time.
     pub fn set(&self, text: &'static str, time: Duration) {
         if self.0.is_some() {
-            lock().wait = Some((text, Instant::now() + time));
+            lock(&LINE).wait = Some((text, Instant::now() + time));
         }
     }
 }
@@ -46,7 +48,7 @@ impl Drop for Countdown {
     fn drop(&mut self) {
         if let Some(task) = &self.0 {
             task.abort();
-            let mut line = lock();
+            let mut line = lock(&LINE);
             line.wait = None;
             line.erase();
         }
@@ -55,7 +57,7 @@ impl Drop for Countdown {
 
 /// Erases the countdown, and keeps it away while `write` prints whole lines.
 pub fn while_hidden<T>(write: impl FnOnce() -> T) -> T {
-    let mut line = lock();
+    let mut line = lock(&LINE);
     line.erase();
     write()
 }
@@ -80,8 +82,4 @@ impl Line {
 fn print(text: &str) {
     // A closed terminal is no reason to stop.
     let _ = std::io::stderr().write_all(text.as_bytes());
-}
-
-fn lock() -> MutexGuard<'static, Line> {
-    LINE.lock().unwrap_or_else(PoisonError::into_inner)
 }

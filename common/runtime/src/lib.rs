@@ -37,6 +37,7 @@ pub mod help;
 pub mod input;
 pub mod interrupt;
 mod journald;
+mod lock;
 pub mod logging;
 pub mod metrics;
 mod notes;
@@ -53,6 +54,7 @@ pub mod stdout;
 pub mod task;
 pub mod traces;
 
+pub use lock::lock;
 pub use program::Program;
 pub use restart::Restart;
 pub use shutdown::{Shutdown, ShutdownGuard};

@@ -5,15 +5,12 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::process::ExitCode;
-use std::sync::{Once, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 
-use tokio::signal::unix::{SignalKind, signal};
+use signal_hook::consts::SIGXFSZ;
 
 /// Exit code of a program that could not do its work.
 pub const EXIT_FAILURE: u8 = 2;
-
-/// The signal for a write beyond `ulimit -f`.
-const SIGXFSZ: i32 = 25;
 
 static FAILURE: OnceLock<WriteError> = OnceLock::new();
 
@@ -79,14 +76,6 @@ pub(crate) fn record_failure(error: &io::Error) {
 /// Makes a write beyond the file size limit fail, instead of killing the process.
 fn catch_file_size_signal() {
     static CAUGHT: Once = Once::new();
-    CAUGHT.call_once(|| {
-        // The signal handler stays installed after this temporary runtime is dropped. Use a new thread, because the
-        // caller may already be inside another tokio runtime.
-        let install = || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
-            runtime.block_on(async { signal(SignalKind::from_raw(SIGXFSZ)).map(drop) })
-        };
-        // Without the handler, the signal still ends the process with a failure.
-        let _ = std::thread::Builder::new().spawn(install).map(std::thread::JoinHandle::join);
-    });
+    // Without the handler, the signal still ends the process with a failure.
+    CAUGHT.call_once(|| drop(signal_hook::flag::register(SIGXFSZ, Arc::default())));
 }

@@ -1,20 +1,19 @@
 //! Parses hand-written YAML files, with hints for common mistakes.
 
-use std::fmt;
-
 use serde::de::DeserializeOwned;
 use serde_saphyr::{Error, UserMessageFormatter};
 
 /// Maximum number of values in a text, with aliases expanded.
 pub const VALUES_MAX: usize = 250_000;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum YamlError {
-    /// More than one document has content.
+    #[error("it has several YAML documents: remove the line `---` between them")]
     SeveralDocuments,
-    /// A limit of the parser is exceeded.
+    #[error("it has more than 64 levels, 250,000 values or too many aliases: check that this is the right file")]
     TooComplex,
     /// Invalid syntax, or an unexpected value.
+    #[error("{problem}")]
     Invalid {
         /// Line and column, counted from 1; 0 if unknown.
         place: (u64, u64),
@@ -22,20 +21,6 @@ pub enum YamlError {
         problem: String,
     },
 }
-
-impl fmt::Display for YamlError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            YamlError::SeveralDocuments => "it has several YAML documents: remove the line `---` between them",
-            YamlError::TooComplex => {
-                "it has more than 64 levels, 250,000 values or too many aliases: check that this is the right file"
-            }
-            YamlError::Invalid { problem, .. } => problem,
-        })
-    }
-}
-
-impl std::error::Error for YamlError {}
 
 /// Parses the only document of a text; `None` if there is none. Empty documents, as after a final `---`, are ignored.
 ///

@@ -3,10 +3,9 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Command};
+use clap::{Arg, Command};
 
-use super::sources::{Sources, flag, from_file, names, selected_commands};
+use super::sources::{Sources, flag, from_file, names, on_command_line, selected_commands};
 use super::{ConfigError, Environment, file, lists};
 
 /// The flags and variables of one command line whose values are not in the configuration file.
@@ -59,13 +58,6 @@ impl Sources {
         }
         Ok(Overrides { file, settings })
     }
-}
-
-fn on_command_line(arg: &Arg, all_matches: &[&ArgMatches]) -> Option<Vec<OsString>> {
-    let id = arg.get_id().as_str();
-    let mut known = all_matches.iter().filter(|matches| matches.try_contains_id(id).is_ok());
-    let given = known.find(|matches| matches.value_source(id) == Some(ValueSource::CommandLine))?;
-    Some(given.get_raw(id)?.map(OsString::from).collect())
 }
 
 /// The values in one form, whether a list was written with commas or not.

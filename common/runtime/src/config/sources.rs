@@ -91,11 +91,7 @@ impl Sources {
         if let Some(file) = &file {
             refuse_or_warn(self.unknown_keys(&command, file, &settings), !is_one_of(self.urgent))?;
         }
-        let is_unset = |arg: &&Arg| {
-            let id = arg.get_id().as_str();
-            let mut sources = all_matches.iter().filter(|matches| matches.try_contains_id(id).is_ok());
-            !sources.any(|matches| matches.value_source(id) == Some(ValueSource::CommandLine))
-        };
+        let is_unset = |arg: &&Arg| on_command_line(arg, &all_matches).is_none();
         let mut added = Vec::new();
         for arg in commands.iter().flat_map(|command| command.get_arguments()).filter(is_unset) {
             let Some(flag) = flag(arg) else { continue };
@@ -248,6 +244,14 @@ pub(super) fn selected_commands<'a>(
         all_matches.push(matches);
     }
     (commands, all_matches)
+}
+
+/// The values of a flag, if the command line has it.
+pub(super) fn on_command_line(arg: &Arg, all_matches: &[&ArgMatches]) -> Option<Vec<OsString>> {
+    let id = arg.get_id().as_str();
+    let mut known = all_matches.iter().filter(|matches| matches.try_contains_id(id).is_ok());
+    let given = known.find(|matches| matches.value_source(id) == Some(ValueSource::CommandLine))?;
+    Some(given.get_raw(id).into_iter().flatten().map(OsString::from).collect())
 }
 
 pub(super) fn flag(arg: &Arg) -> Option<&str> {
