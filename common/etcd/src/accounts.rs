@@ -42,13 +42,15 @@ impl Etcd {
     }
 
     async fn users(&self) -> Result<Vec<(String, UserGetResponse)>, Error> {
-        let list = self.call_auth(USER_LIST, rpc::UserList).await?;
-        self.get_each(USER_GET, list.users().to_vec(), |name| rpc::UserGet { name }).await
+        let list = self.call_auth(USER_LIST, rpc::call(|mut client| async move { client.user_list().await })).await?;
+        let get = |name: String| rpc::call(move |mut client| async move { client.user_get(name).await });
+        self.get_each(USER_GET, list.users().to_vec(), get).await
     }
 
     async fn roles(&self) -> Result<Vec<(String, RoleGetResponse)>, Error> {
-        let list = self.call_auth(ROLE_LIST, rpc::RoleList).await?;
-        self.get_each(ROLE_GET, list.roles().to_vec(), |name| rpc::RoleGet { name }).await
+        let list = self.call_auth(ROLE_LIST, rpc::call(|mut client| async move { client.role_list().await })).await?;
+        let get = |name: String| rpc::call(move |mut client| async move { client.role_get(name).await });
+        self.get_each(ROLE_GET, list.roles().to_vec(), get).await
     }
 
     /// Sends one request for each name.

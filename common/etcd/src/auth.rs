@@ -55,7 +55,9 @@ impl Authenticator {
         }
         let at = CallContext { labels: self.labels, endpoint, call: AUTHENTICATE.call };
         let password = self.password().await.map_err(Fault::unsent)?;
-        let request = rpc::Authenticate { user: self.auth.user.clone(), password };
+        let user = self.auth.user.clone();
+        // Never log the response: its `Debug` output shows the token.
+        let request = rpc::call(move |client| async move { client.auth_client().authenticate(user, password).await });
         let sent = request.send(Transport { connection, method: AUTHENTICATE, token: None });
         let response = match tokio::time::timeout(timeout, sent).await {
             Ok(Ok(response)) => response,

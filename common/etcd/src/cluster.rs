@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use common_etcd_core::cluster_id::ClusterId;
 use common_etcd_core::kv::Revision;
+use common_runtime::lock;
 use tokio::time::Instant;
 
 use crate::attempts::Attempts;
@@ -55,8 +56,9 @@ pub(crate) struct Inner {
     pub(crate) dialer: Dialer,
     pub(crate) options: Options,
     /// Time of the last member list request.
-    listed_at: Mutex<Option<Instant>>,
-    member_list: Mutex<Option<MemberList>>,
+    pub(crate) listed_at: Mutex<Option<Instant>>,
+    /// The last member list.
+    pub(crate) member_list: Mutex<Option<MemberList>>,
     /// Time of the last lookup in [`Options::member_record`].
     pub(crate) looked_up_at: tokio::sync::Mutex<Option<Instant>>,
     /// The cluster ID that the members from that record must have.
@@ -64,7 +66,7 @@ pub(crate) struct Inner {
     pub(crate) request_timeout: Duration,
     pub(crate) connect_timeout: Duration,
     pub(crate) watch_silence: Duration,
-    heads: Mutex<RevisionSamples>,
+    pub(crate) heads: Mutex<RevisionSamples>,
     pub(crate) highest_revision: HighestRevision,
     auth: Option<Authenticator>,
     cluster: OnceLock<u64>,
@@ -393,22 +395,8 @@ impl Inner {
     pub(crate) fn record_head(&self, header: Option<&ResponseHeader>) {
         if let Some(header) = header {
             self.highest_revision.record(header.revision);
-            self.heads().record(header.revision, Instant::now(), self.watch_silence);
+            lock(&self.heads).record(header.revision, Instant::now(), self.watch_silence);
         }
-    }
-
-    /// The newest revisions that linearizable reads have shown.
-    pub(crate) fn heads(&self) -> MutexGuard<'_, RevisionSamples> {
-        self.heads.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn listed_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.listed_at.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The last member list.
-    pub(crate) fn member_list_cache(&self) -> MutexGuard<'_, Option<MemberList>> {
-        self.member_list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The cluster ID pinned by the first response.

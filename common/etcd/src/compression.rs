@@ -1,8 +1,10 @@
 //! Decides whether reads and watches request gzip. Compressed responses take etcd two to three times as long, which
 //! pays off only if the network is the bottleneck.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
+
+use common_runtime::lock;
 
 /// Round-trip time above which a server counts as remote.
 const REMOTE_ROUND_TRIP: Duration = Duration::from_millis(5);
@@ -55,29 +57,25 @@ impl CompressionPolicy {
 
     /// Whether to ask for gzip now.
     pub(crate) fn compresses(&self) -> bool {
-        let NetworkSamples {
-            gzip_unsupported: refused,
-            has_low_latency: near,
-            slow_round_trips: far,
-            fast_responses: fast,
-            slow_responses: slow,
-        } = *self.seen();
+        let seen = lock(&self.seen);
+        let NetworkSamples { has_low_latency: near, slow_round_trips: far, slow_responses: slow, .. } = *seen;
         // With low latency, one fast response suffices, because a busy machine makes even loopback seem slow.
-        let is_fast_link = fast > if near { 0 } else { slow.saturating_add(1).saturating_mul(FAST_TO_SLOW_RATIO) };
+        let is_fast_link =
+            seen.fast_responses > if near { 0 } else { slow.saturating_add(1).saturating_mul(FAST_TO_SLOW_RATIO) };
         let is_bottleneck = !is_fast_link && (slow >= SLOW_SAMPLES_MIN || (far >= SLOW_SAMPLES_MIN && !near));
-        !refused
+        !seen.gzip_unsupported
             && (self.configured_mode == Compression::Gzip
                 || (self.configured_mode == Compression::Auto && is_bottleneck))
     }
 
     /// Whether a response has shown that the server is nearby.
     pub(crate) fn has_low_latency(&self) -> bool {
-        self.seen().has_low_latency
+        lock(&self.seen).has_low_latency
     }
 
     /// Records a latency sample.
     pub(crate) fn on_round_trip(&self, took: Duration) {
-        let mut seen = self.seen();
+        let mut seen = lock(&self.seen);
         seen.has_low_latency = seen.has_low_latency || took < REMOTE_ROUND_TRIP;
         seen.slow_round_trips = seen.slow_round_trips.saturating_add(1);
     }
@@ -86,7 +84,7 @@ impl CompressionPolicy {
     /// time.
     pub(crate) fn on_body(&self, bytes: u64, took: Duration) {
         if bytes >= SAMPLE_BYTES {
-            let mut seen = self.seen();
+            let mut seen = lock(&self.seen);
             let is_fast = bytes as f64 > SLOW_BYTES_PER_SECOND * took.as_secs_f64();
             let samples = if is_fast { &mut seen.fast_responses } else { &mut seen.slow_responses };
             *samples = samples.saturating_add(1);
@@ -95,13 +93,9 @@ impl CompressionPolicy {
 
     /// Disables gzip, because a server does not support it.
     pub(crate) fn on_gzip_unsupported(&self) {
-        if !std::mem::replace(&mut self.seen().gzip_unsupported, true) {
+        if !std::mem::replace(&mut lock(&self.seen).gzip_unsupported, true) {
             tracing::info!("etcd does not support gzip: continuing without compression");
         }
-    }
-
-    fn seen(&self) -> MutexGuard<'_, NetworkSamples> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

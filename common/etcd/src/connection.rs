@@ -5,16 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
-use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use common_net::{Io, Proxy, tcp};
+use common_runtime::lock;
 use http::uri::PathAndQuery;
 use http::{Extensions, Uri};
 use hyper_util::rt::TokioIo;
@@ -31,13 +29,13 @@ use tonic_prost::ProstCodec;
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, Service, ServiceExt};
 
-use crate::alert::AlertRecorder;
 use crate::compression::CompressionPolicy;
 use crate::endpoint::Address;
 use crate::error::Error;
 use crate::fault::{ConnectError, Fault};
 use crate::handshake::{TlsCause, TlsFailure};
-use crate::timeouts::{CountingStream, ReceivedBytes};
+use crate::observed_stream::ObservedStream;
+use crate::timeouts::ReceivedBytes;
 use crate::tls::CertificateFlaw;
 use crate::{MAX_RESPONSE_BYTES, tls};
 
@@ -138,10 +136,10 @@ pub(crate) struct ConnectionDetails {
     /// Hash of the certificate files that the connection was made with.
     fingerprint: OnceLock<u64>,
     /// The TLS alert the server ended the connection with.
-    alert: Arc<OnceLock<AlertDescription>>,
+    pub alert: OnceLock<AlertDescription>,
     /// A defect for which the server may reject the client certificate.
     flaw: OnceLock<CertificateFlaw>,
-    received: Arc<ReceivedBytes>,
+    pub received: ReceivedBytes,
 }
 
 impl Connection {
@@ -154,7 +152,9 @@ impl Connection {
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(false);
         let connected = Arc::new(ConnectionDetails::default());
-        let connector = Connector { dial: dial.clone(), connected: Arc::clone(&connected) };
+        let target = dial.clone();
+        let details = Arc::clone(&connected);
+        let connector = tower::service_fn(move |_: Uri| connect_once(target.clone(), Arc::clone(&details)));
         let now = Instant::now();
         Arc::new(Connection {
             channel: Channel::new(connector, endpoint),
@@ -175,7 +175,7 @@ impl Connection {
     pub(crate) async fn is_fresh(&self) -> bool {
         let now = Instant::now();
         let check_files = {
-            let mut times = self.times.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut times = lock(&self.times);
             if now - times.used > IDLE_LIMIT {
                 return false;
             }
@@ -363,33 +363,15 @@ async fn load(settings: &Arc<tls::Settings>) -> Result<tls::LoadedConfig, Error>
 }
 
 /// Makes the one connection of a channel.
-struct Connector {
+async fn connect_once(
     dial: DialConfig,
-    connected: Arc<ConnectionDetails>,
-}
-
-impl Service<Uri> for Connector {
-    type Response = TokioIo<Box<dyn Io>>;
-    type Error = ConnectError;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, ConnectError>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ConnectError>> {
-        Poll::Ready(Ok(()))
+    details: Arc<ConnectionDetails>,
+) -> Result<TokioIo<ObservedStream<Box<dyn Io>>>, ConnectError> {
+    if details.connect_attempted.swap(true, Ordering::Relaxed) {
+        return Err(ConnectError::Stale);
     }
-
-    /// Ignores the URI, which equals the address in `self.dial`.
-    fn call(&mut self, _: Uri) -> Self::Future {
-        let dial = self.dial.clone();
-        let connected = Arc::clone(&self.connected);
-        Box::pin(async move {
-            if connected.connect_attempted.swap(true, Ordering::Relaxed) {
-                return Err(ConnectError::Stale);
-            }
-            let io = connect(&dial, &connected, b"h2").await?;
-            let counted = CountingStream::new(io, Arc::clone(&connected.received));
-            Ok(TokioIo::new(Box::new(counted) as Box<dyn Io>))
-        })
-    }
+    let stream = connect(&dial, &details, b"h2").await?;
+    Ok(TokioIo::new(ObservedStream { stream, details }))
 }
 
 async fn connect_tcp(dial: &DialConfig, connected: &ConnectionDetails) -> Result<Box<dyn Io>, ConnectError> {
@@ -443,5 +425,5 @@ pub(crate) async fn connect(
     if let Some(flaw) = material.flaw() {
         let _ = connected.flaw.set(flaw);
     }
-    Ok(Box::new(AlertRecorder::new(stream, Arc::clone(&connected.alert))))
+    Ok(Box::new(stream))
 }

@@ -54,24 +54,25 @@ pub(crate) fn txn(txn: Txn) -> proto::TxnRequest {
 }
 
 fn compare(compare: Compare) -> proto::Compare {
-    use proto::compare::TargetUnion;
     use proto::compare_target::{CREATE, MOD, VALUE};
-    let (target, key, union) = match compare {
-        Compare::Value { key, value } => (VALUE, key, TargetUnion::Value(value)),
-        Compare::CreateRevision { key, revision } => (CREATE, key, TargetUnion::CreateRevision(revision)),
-        Compare::ModRevision { key, revision } => (MOD, key, TargetUnion::ModRevision(revision)),
-    };
-    proto::Compare { result: 0, target, key, target_union: Some(union) }
+    let of = |target, key| proto::Compare { target, key, ..Default::default() };
+    match compare {
+        Compare::Value { key, value } => proto::Compare { value: Some(value), ..of(VALUE, key) },
+        Compare::CreateRevision { key, revision } => {
+            proto::Compare { create_revision: Some(revision), ..of(CREATE, key) }
+        }
+        Compare::ModRevision { key, revision } => proto::Compare { mod_revision: Some(revision), ..of(MOD, key) },
+    }
 }
 
 fn op(op: Op) -> proto::RequestOp {
-    use proto::request_op::Request;
-    let request = match op {
-        Op::Put { key, value, lease } => Request::Put(proto::PutRequest { key, value, lease }),
-        Op::Delete { key } => Request::DeleteRange(proto::DeleteRangeRequest { key }),
-        Op::Get { key } => Request::Range(proto::RangeRequest { key, ..Default::default() }),
-    };
-    proto::RequestOp { request: Some(request) }
+    let mut request = proto::RequestOp::default();
+    match op {
+        Op::Put { key, value, lease } => request.put = Some(proto::PutRequest { key, value, lease }),
+        Op::Delete { key } => request.delete_range = Some(proto::DeleteRangeRequest { key }),
+        Op::Get { key } => request.range = Some(proto::RangeRequest { key, ..Default::default() }),
+    }
+    request
 }
 
 #[cfg(test)]
@@ -114,7 +115,6 @@ mod tests {
 
     #[test]
     fn a_watch_request_encodes_as_etcd_expects() {
-        use proto::watch_request::RequestUnion;
         let create = proto::WatchCreateRequest {
             key: K,
             range_end: ZERO,
@@ -123,10 +123,10 @@ mod tests {
             prev_kv: true,
             fragment: true,
         };
-        let request = proto::WatchRequest { request_union: Some(RequestUnion::Create(create)) };
+        let request = proto::WatchRequest { create: Some(create), progress: None };
         assert_eq!(request.encode_to_vec(), b"\x0a\x0e\x0a\x01k\x12\x01\x00\x18\x05\x20\x01\x30\x01\x40\x01");
         let progress = proto::WatchProgressRequest {};
-        let request = proto::WatchRequest { request_union: Some(RequestUnion::Progress(progress)) };
+        let request = proto::WatchRequest { create: None, progress: Some(progress) };
         assert_eq!(request.encode_to_vec(), b"\x1a\x00");
     }
 

@@ -7,6 +7,7 @@ use common_etcd_core::kv::Revision;
 use tonic::Code;
 
 use crate::labels::Labels;
+use crate::timeouts::RESPONSE_TIME_MAX;
 
 /// A failure of the client. Messages name the cluster, the endpoint and the next step; values and passwords are never in
 /// them.
@@ -215,6 +216,11 @@ impl Error {
     /// Whether the error means only that the member is unreachable or unresponsive.
     pub(crate) fn is_unresponsive(&self) -> bool {
         matches!(self, Error::Connect { .. } | Error::Broken { .. } | Error::Timeout { .. } | Error::Stalled { .. })
+    }
+
+    /// Whether a read timed out although data kept arriving. A silent member times out much earlier.
+    pub(crate) fn is_slow_response(&self) -> bool {
+        matches!(self, Error::Timeout { after, .. } if *after >= RESPONSE_TIME_MAX)
     }
 
     /// Ranks the errors of several endpoints. A higher rank is more informative.

@@ -188,14 +188,7 @@ fn is_stale_token(message: &str) -> bool {
 
 /// Finds the connector's error among the sources of a status.
 fn find_connect_error(status: &Status) -> Option<&ConnectError> {
-    let mut source = status.source();
-    while let Some(error) = source {
-        if let Some(refused) = error.downcast_ref::<ConnectError>() {
-            return Some(refused);
-        }
-        source = error.source();
-    }
-    None
+    std::iter::successors(status.source(), |error| (*error).source()).find_map(|error| error.downcast_ref())
 }
 
 #[cfg(test)]

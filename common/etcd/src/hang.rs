@@ -99,7 +99,7 @@ impl Inner {
             if let Some(connection) = connection.as_ref().filter(|_| !self.has_one_member()) {
                 let status = async {
                     self.verify(member, connection, call).await?;
-                    self.send(member, connection, STATUS, rpc::Status, self.request_timeout).await
+                    self.send(member, connection, STATUS, rpc::status(), self.request_timeout).await
                 };
                 let search = async {
                     loop {

@@ -145,7 +145,7 @@ impl Inner {
             Err(error) => return HashResult::Unavailable(error.to_string()),
         }
         let connection = member.target.connection().await;
-        let request = rpc::HashKv { revision };
+        let request = rpc::call(move |mut client| async move { client.hash_kv(revision).await });
         let response = self.send(&member.target, &connection, HASH_KV, request, HASH_TIMEOUT).await;
         match response {
             Ok(response) if response.response_header().unwrap_or_default().member_id != member.id => load_balanced(),

@@ -41,14 +41,14 @@ enum Validity {
 impl Etcd {
     /// Creates a lease that nothing renews, and returns its ID. etcd deletes its keys after `seconds`.
     pub async fn expiring_lease(&self, seconds: i64) -> Result<i64, Error> {
-        let request = rpc::LeaseGrant { seconds };
-        let granted = self.inner.call(GRANT, request, self.inner.request_timeout).await?;
+        let granted = self.inner.call(GRANT, rpc::lease_grant(seconds), self.inner.request_timeout).await?;
         Ok(granted.id())
     }
 
     /// Reads the times of a lease. Returns `None` if it has ended.
     pub async fn lease_times(&self, id: i64) -> Result<Option<LeaseTimes>, Error> {
-        let found = self.inner.call(TIME_TO_LIVE, rpc::LeaseTimeToLive { id }, self.inner.request_timeout).await?;
+        let request = rpc::call(move |mut client| async move { client.lease_time_to_live(id, None).await });
+        let found = self.inner.call(TIME_TO_LIVE, request, self.inner.request_timeout).await?;
         Ok((found.ttl() >= 0).then(|| LeaseTimes { granted_s: found.granted_ttl(), remaining_s: found.ttl() }))
     }
 }
@@ -59,8 +59,7 @@ impl Lease {
         let ttl = Duration::from_secs(ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0)).max(Duration::from_secs(1));
         let seconds = i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX);
         let sent = Instant::now();
-        let request = rpc::LeaseGrant { seconds };
-        let granted = etcd.inner.call(GRANT, request, etcd.inner.request_timeout).await?;
+        let granted = etcd.inner.call(GRANT, rpc::lease_grant(seconds), etcd.inner.request_timeout).await?;
         // etcd may grant a longer TTL than requested. The shorter one is safe.
         let ttl = ttl.min(Duration::from_secs(granted.ttl().max(1).unsigned_abs()));
         let (sender, validity) = watch::channel(Validity::Until(sent + ttl));
@@ -94,7 +93,8 @@ impl Lease {
     /// Ends the lease and deletes its keys.
     pub(crate) async fn revoke(self, etcd: &Etcd) -> Result<(), Error> {
         self.task.abort();
-        let request = rpc::LeaseRevoke { id: self.id };
+        let id = self.id;
+        let request = rpc::call(move |mut client| async move { client.lease_revoke(id).await });
         let revoked = etcd.inner.call(REVOKE, request, etcd.inner.request_timeout).await;
         match revoked {
             // The lease had expired, or an earlier attempt revoked it.
@@ -150,7 +150,7 @@ impl KeepAliveTask {
 impl Inner {
     /// Renews a lease once, with a timeout of `per_member` for each member that is tried.
     async fn keep_alive(&self, id: i64, per_member: Duration) -> Result<(), Error> {
-        match self.call(KEEP_ALIVE, rpc::LeaseKeepAlive { id }, per_member).await? {
+        match self.call(KEEP_ALIVE, rpc::lease_keep_alive(id), per_member).await? {
             Renewal::Renewed => Ok(()),
             Renewal::LeaseGone => Err(Error::LeaseGone { labels: self.labels() }),
         }

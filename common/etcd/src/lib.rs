@@ -24,7 +24,6 @@
 //! ```
 
 mod accounts;
-mod alert;
 mod attempts;
 mod auth;
 mod batch;
@@ -46,6 +45,7 @@ mod labels;
 mod lease;
 mod member_record;
 mod members;
+mod observed_stream;
 mod options;
 mod pages;
 mod pool;

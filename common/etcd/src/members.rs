@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd_core::cluster_id::ClusterId;
+use common_runtime::lock;
 use etcd_client::MemberListResponse;
 use tokio::time::Instant;
 
@@ -47,7 +48,7 @@ impl Etcd {
 
     /// The voting members' own addresses, as far as this host can use them. `None` until a member has listed them.
     pub fn member_addresses(&self) -> Option<Vec<Address>> {
-        self.inner.member_list_cache().as_ref().map(|list| list.addresses.clone())
+        lock(&self.inner.member_list).as_ref().map(|list| list.addresses.clone())
     }
 
     /// Asks the cluster for its members now, so that [`Etcd::member_addresses`] and [`Etcd::route`] are current.
@@ -75,7 +76,7 @@ impl Inner {
         while let Some((member, timeout)) = self.next_attempt(&mut attempts).await {
             let ask = async {
                 let connection = self.verified_connection(&member, MEMBER_LIST.call).await?;
-                let response = self.send(&member, &connection, MEMBER_LIST, rpc::MemberList, timeout).await?;
+                let response = self.send(&member, &connection, MEMBER_LIST, rpc::member_list(), timeout).await?;
                 Ok((connection, response))
             };
             if let Some((connection, response)) = self.try_member(&mut attempts, &member, MEMBER_LIST.call, ask).await?
@@ -90,7 +91,7 @@ impl Inner {
     /// lack the permission, and the configured endpoints usually suffice.
     pub(crate) fn refresh_members_if_due(&self, member: &Arc<Member>) {
         let due = {
-            let mut listed_at = self.listed_at();
+            let mut listed_at = lock(&self.listed_at);
             let due = listed_at.is_none_or(|at| at.elapsed() >= LIST_EVERY);
             if due {
                 *listed_at = Some(Instant::now());
@@ -109,7 +110,7 @@ impl Inner {
         if !matches!(connection.verified.get(), Some(Ok(()))) {
             return;
         }
-        let response = self.send(member, &connection, MEMBER_LIST, rpc::MemberList, LIST_TIMEOUT).await;
+        let response = self.send(member, &connection, MEMBER_LIST, rpc::member_list(), LIST_TIMEOUT).await;
         match response {
             Ok(response) => self.record_members(member, &connection, &response),
             Err(fault) => tracing::debug!(error = %fault.error, "the member list is not known"),
@@ -124,12 +125,12 @@ impl Inner {
         if let Some(header) = response.header() {
             self.update_record(ClusterId(header.cluster_id()), &list);
         }
-        *self.member_list_cache() = Some(list);
+        *lock(&self.member_list) = Some(list);
     }
 
     /// Whether the cluster is known to have no other member.
     pub(crate) fn has_one_member(&self) -> bool {
-        self.member_list_cache().as_ref().is_some_and(|list| list.members == 1)
+        lock(&self.member_list).as_ref().is_some_and(|list| list.members == 1)
     }
 
     /// The advertised endpoints that may be used instead of the one that has served `response`.
@@ -172,7 +173,7 @@ impl Inner {
         timeout: Duration,
     ) -> Result<Option<MemberListResponse>, Fault> {
         let method = Method { needs_leader: false, ..MEMBER_LIST };
-        let response = self.send_unchecked(member, connection, method, rpc::MemberList, timeout).await;
+        let response = self.send_unchecked(member, connection, method, rpc::member_list(), timeout).await;
         match response {
             Ok(response) if is_proxy_response(&response) => {
                 Err(Fault::unsent(Error::GrpcProxy { labels: self.labels(), endpoint: member.url().to_owned() }))

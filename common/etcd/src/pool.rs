@@ -5,9 +5,10 @@
 //! members.
 
 use std::mem::discriminant;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use common_runtime::lock;
 use tokio::time::Instant;
 
 use crate::ENDPOINTS;
@@ -42,7 +43,7 @@ pub(crate) struct Member {
     health: Mutex<Health>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Health {
     failures: u32,
     backs_off_until: Option<Instant>,
@@ -82,17 +83,7 @@ impl Pool {
     /// Copies the members and their health from a pool with the same endpoints. Cluster ID mismatches and connections
     /// are not copied, because they refer to the previous cluster.
     pub(crate) fn inherit_from(&self, other: &Pool) {
-        let known = |member: &Member| {
-            let Health { failures, backs_off_until, has_ever_succeeded: worked, ref failure, cluster_mismatch: _ } =
-                *lock(&member.health);
-            Health {
-                failures,
-                backs_off_until,
-                has_ever_succeeded: worked,
-                failure: failure.clone(),
-                cluster_mismatch: None,
-            }
-        };
+        let known = |member: &Member| Health { cluster_mismatch: None, ..lock(&member.health).clone() };
         for (member, other) in self.given.iter().zip(&other.given) {
             *lock(&member.route) = *lock(&other.route);
             *lock(&member.health) = known(other);
@@ -225,10 +216,6 @@ impl Member {
         &self.dial.address.url
     }
 
-    pub(crate) fn dial(&self) -> &DialConfig {
-        &self.dial
-    }
-
     /// Whether the member was discovered rather than configured.
     pub(crate) fn is_listed(&self) -> bool {
         self.listed
@@ -288,11 +275,6 @@ impl Member {
     fn backs_off_until(&self) -> Option<Instant> {
         lock(&self.health).backs_off_until
     }
-}
-
-/// Ignores poisoning, because a panic cannot leave these values inconsistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

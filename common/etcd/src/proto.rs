@@ -3,9 +3,11 @@
 //!
 //! Ranges, watches and transactions need gzip, `bytes` fields that are slices of the received buffer, and `skip_debug` on every
 //! message that holds a value. `etcd-client` has none of these, and no method for `AuthStatus`.
+//!
+//! A `oneof` is declared as optional fields, which are the same on the wire. Exactly one of them must be set.
 
 use bytes::Bytes;
-use prost::{Message, Oneof};
+use prost::Message;
 
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct ResponseHeader {
@@ -106,23 +108,12 @@ pub(crate) struct DeleteRangeRequest {
 #[derive(Clone, PartialEq, Message)]
 #[prost(skip_debug)]
 pub(crate) struct RequestOp {
-    #[prost(oneof = "request_op::Request", tags = "1, 2, 3")]
-    pub request: Option<request_op::Request>,
-}
-
-pub(crate) mod request_op {
-    use super::*;
-
-    #[derive(Clone, PartialEq, Oneof)]
-    #[prost(skip_debug)]
-    pub(crate) enum Request {
-        #[prost(message, tag = "1")]
-        Range(RangeRequest),
-        #[prost(message, tag = "2")]
-        Put(PutRequest),
-        #[prost(message, tag = "3")]
-        DeleteRange(DeleteRangeRequest),
-    }
+    #[prost(message, optional, tag = "1")]
+    pub range: Option<RangeRequest>,
+    #[prost(message, optional, tag = "2")]
+    pub put: Option<PutRequest>,
+    #[prost(message, optional, tag = "3")]
+    pub delete_range: Option<DeleteRangeRequest>,
 }
 
 /// The result of an operation. Results of puts and deletes are not needed, so the decoder skips them.
@@ -143,29 +134,16 @@ pub(crate) mod compare_target {
 #[derive(Clone, PartialEq, Message)]
 #[prost(skip_debug)]
 pub(crate) struct Compare {
-    #[prost(int32, tag = "1")]
-    pub result: i32,
     #[prost(int32, tag = "2")]
     pub target: i32,
     #[prost(bytes = "bytes", tag = "3")]
     pub key: Bytes,
-    #[prost(oneof = "compare::TargetUnion", tags = "5, 6, 7")]
-    pub target_union: Option<compare::TargetUnion>,
-}
-
-pub(crate) mod compare {
-    use super::*;
-
-    #[derive(Clone, PartialEq, Oneof)]
-    #[prost(skip_debug)]
-    pub(crate) enum TargetUnion {
-        #[prost(int64, tag = "5")]
-        CreateRevision(i64),
-        #[prost(int64, tag = "6")]
-        ModRevision(i64),
-        #[prost(bytes = "bytes", tag = "7")]
-        Value(Bytes),
-    }
+    #[prost(int64, optional, tag = "5")]
+    pub create_revision: Option<i64>,
+    #[prost(int64, optional, tag = "6")]
+    pub mod_revision: Option<i64>,
+    #[prost(bytes = "bytes", optional, tag = "7")]
+    pub value: Option<Bytes>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -192,20 +170,10 @@ pub(crate) struct TxnResponse {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct WatchRequest {
-    #[prost(oneof = "watch_request::RequestUnion", tags = "1, 3")]
-    pub request_union: Option<watch_request::RequestUnion>,
-}
-
-pub(crate) mod watch_request {
-    use super::*;
-
-    #[derive(Clone, PartialEq, Oneof)]
-    pub(crate) enum RequestUnion {
-        #[prost(message, tag = "1")]
-        Create(WatchCreateRequest),
-        #[prost(message, tag = "3")]
-        Progress(WatchProgressRequest),
-    }
+    #[prost(message, optional, tag = "1")]
+    pub create: Option<WatchCreateRequest>,
+    #[prost(message, optional, tag = "3")]
+    pub progress: Option<WatchProgressRequest>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -5,9 +5,10 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use common_runtime::lock;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::time::{Instant, timeout};
 
@@ -35,24 +36,20 @@ struct Reading {
 
 impl MetricReadings {
     pub(crate) async fn quota_bytes(&self, member: &Member) -> Option<i64> {
-        let last = self.lock().get(member.url()).copied();
+        let last = lock(&self.0).get(member.url()).copied();
         if let Some(last) = last.filter(|last| last.at.elapsed() < READING_AGE_MAX) {
             return last.quota_bytes;
         }
-        let read = async { find_quota(http1::get(member.dial(), "/metrics").await?).await };
+        let read = async { find_quota(http1::get(&member.dial, "/metrics").await?).await };
         let quota_bytes = match timeout(METRICS_TIMEOUT, read).await.map_err(io::Error::from).flatten() {
             Ok(bytes) => Some(bytes),
             Err(error) => {
                 tracing::debug!(endpoint = member.url(), %error, "cannot read the quota from the member's metrics");
-                self.lock().get(member.url()).and_then(|last| last.quota_bytes)
+                lock(&self.0).get(member.url()).and_then(|last| last.quota_bytes)
             }
         };
-        self.lock().insert(member.url().to_owned(), Reading { at: Instant::now(), quota_bytes });
+        lock(&self.0).insert(member.url().to_owned(), Reading { at: Instant::now(), quota_bytes });
         quota_bytes
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Reading>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

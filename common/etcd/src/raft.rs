@@ -46,8 +46,8 @@ impl Inner {
         let request = self.probe();
         // After a linearizable read, the member has applied all earlier commits.
         self.send(member, &connection, RANGE, request, timeouts).await?;
-        let first = self.send(member, &connection, STATUS, rpc::Status, timeouts).await?;
-        let second = self.send(member, &connection, STATUS, rpc::Status, timeouts).await?;
+        let first = self.send(member, &connection, STATUS, rpc::status(), timeouts).await?;
+        let second = self.send(member, &connection, STATUS, rpc::status(), timeouts).await?;
         let of = |status: &StatusResponse| {
             let header = status.response_header().unwrap_or_default();
             (header.member_id, RaftStatus { revision: header.revision, applied_index: status.raft_applied_index() })

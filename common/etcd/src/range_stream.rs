@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use common_etcd_core::kv::Revision;
 use common_etcd_core::pager::StreamId;
 use common_etcd_core::request::{Page, ReadRange};
+use common_runtime::lock;
 use tokio::time::{Instant, timeout};
 use tonic::{Status, Streaming};
 
@@ -42,7 +43,7 @@ impl RangeStreams {
     /// Returns `None` without an `id`, after any other failure, and if a new stream would start before the revision `seen`, as on a
     /// restored cluster. Send `request` as an ordinary read then, which tries other members and shows the cause.
     pub async fn next(&self, etcd: &Etcd, id: Option<StreamId>, request: &ReadRange, seen: Revision) -> Option<Page> {
-        let open = self.open().remove(&request.range.end);
+        let open = lock(&self.open).remove(&request.range.end);
         let id = id?;
         let open = open
             .filter(|(open, cursor)| *open == id && cursor.compresses == etcd.inner.dialer.compression.compresses());
@@ -62,7 +63,7 @@ impl RangeStreams {
         let cause = match timeout(CHUNK_TIMEOUT, Box::pin(chunk)).await {
             Ok(Ok((page, cursor))) => {
                 if page.more {
-                    self.open().insert(request.range.end.clone(), (id, cursor));
+                    lock(&self.open).insert(request.range.end.clone(), (id, cursor));
                 }
                 return Some(page);
             }
@@ -71,10 +72,6 @@ impl RangeStreams {
         };
         tracing::debug!(cause, "a range stream ended early; continuing in pages");
         None
-    }
-
-    fn open(&self) -> MutexGuard<'_, HashMap<Bytes, (StreamId, Cursor)>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -13,7 +13,6 @@ use crate::cluster::Etcd;
 use crate::connection::Method;
 use crate::convert::{key_and_range_end, key_value};
 use crate::error::Error;
-use crate::proto::request_op::Request;
 use crate::proto::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
 use crate::read::SORT_BY_VALUE;
 use crate::timeouts::Timeouts;
@@ -91,7 +90,7 @@ struct BatchReader<'a> {
 }
 
 impl<'a> BatchReader<'a> {
-    /// Sends the next batches concurrently. A batch that is too large is left for the next round, with all that follow it.
+    /// Sends the next batches concurrently. A batch that is too large or slow is left for the next round, with all after it.
     async fn next(&mut self) -> Option<BoxStream<'a, Result<Page, Error>>> {
         let etcd = self.etcd;
         let size = self.batch_size.min(etcd.inner.txn_limits.ops.load(Ordering::Relaxed));
@@ -111,7 +110,9 @@ impl<'a> BatchReader<'a> {
             let count = batch.len();
             results.push(match response {
                 Ok(pages) => stream::iter(pages).map(Ok).boxed(),
-                Err(Error::MessageTooLarge { .. }) if count > 1 => {
+                Err(error)
+                    if count > 1 && (matches!(error, Error::MessageTooLarge { .. }) || error.is_slow_response()) =>
+                {
                     self.batch_size = count.div_ceil(4);
                     self.batches = 1;
                     break;
@@ -136,5 +137,5 @@ fn operation(&ReadRange { ref range, limit, keys_only, revision }: &ReadRange) -
         request.sort_target = SORT_BY_VALUE;
         request.limit = 0;
     }
-    RequestOp { request: Some(Request::Range(request)) }
+    RequestOp { range: Some(request), ..Default::default() }
 }

@@ -3,6 +3,7 @@
 //! They go through `etcd-client`, except for those whose messages are in [`crate::proto`]. A request is a value, so that it can be
 //! sent again to another member.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::{Client, LeaseKeepAliveStream, LeaseKeeper};
@@ -38,19 +39,6 @@ pub(crate) struct Transport<'a> {
 }
 
 impl<'a> Transport<'a> {
-    /// Makes a call through `etcd-client`.
-    fn with_client<T, F>(self, call: impl FnOnce(Client) -> F + Send + 'a) -> Reply<'a, T>
-    where
-        F: Future<Output = Result<T, etcd_client::Error>> + Send,
-    {
-        Box::pin(async move {
-            let channel = self.connection.client_channel(self.method, self.token);
-            // Without credentials, creating a client sends nothing.
-            let client = Client::from_channel(channel, None).await.map_err(into_status)?;
-            call(client).await.map_err(|error| self.connection.with_tls_alert(into_status(error)))
-        })
-    }
-
     /// Makes a call with the messages of [`crate::proto`].
     fn with_message<Q, A>(self, path: &'static str, request: Q) -> Reply<'a, A>
     where
@@ -93,186 +81,72 @@ impl Rpc for proto::AuthStatusRequest {
     }
 }
 
+/// A call through `etcd-client`.
+#[derive(Clone)]
+pub(crate) struct Call<T>(Arc<dyn Fn(Client) -> ClientReply<T> + Send + Sync>);
+
+type ClientReply<T> = BoxFuture<'static, Result<T, etcd_client::Error>>;
+
+impl<T: EtcdResponse + Clone + 'static> Rpc for Call<T> {
+    type Response = T;
+
+    fn send(self, transport: Transport<'_>) -> Reply<'_, T> {
+        let Transport { connection, method, token } = transport;
+        Box::pin(async move {
+            // Without credentials, creating a client sends nothing.
+            let client =
+                Client::from_channel(connection.client_channel(method, token), None).await.map_err(into_status)?;
+            (self.0)(client).await.map_err(|error| connection.with_tls_alert(into_status(error)))
+        })
+    }
+}
+
+/// Makes a request that calls a copy of `send` for each attempt.
+pub(crate) fn call<T, F>(send: impl FnOnce(Client) -> F + Clone + Send + Sync + 'static) -> Call<T>
+where
+    F: Future<Output = Result<T, etcd_client::Error>> + Send + 'static,
+{
+    Call(Arc::new(move |client| Box::pin(send.clone()(client))))
+}
+
 /// Reads the state of one member.
-#[derive(Clone)]
-pub(crate) struct Status;
-
-impl Rpc for Status {
-    type Response = etcd_client::StatusResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(|mut client| async move { client.status().await })
-    }
-}
-
-/// Hashes the keys of one member, up to a revision.
-#[derive(Clone)]
-pub(crate) struct HashKv {
-    pub revision: i64,
-}
-
-impl Rpc for HashKv {
-    type Response = etcd_client::HashKvResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(move |mut client| async move { client.hash_kv(self.revision).await })
-    }
+pub(crate) fn status() -> Call<etcd_client::StatusResponse> {
+    call(|mut client| async move { client.status().await })
 }
 
 /// Reads a member's local, non-linearizable view of the member list.
+pub(crate) fn member_list() -> Call<etcd_client::MemberListResponse> {
+    call(|mut client| async move { client.member_list().await })
+}
+
+pub(crate) fn lease_grant(seconds: i64) -> Call<etcd_client::LeaseGrantResponse> {
+    call(move |mut client| async move { client.lease_grant(seconds, None).await })
+}
+
+/// Result of [`lease_keep_alive`].
 #[derive(Clone)]
-pub(crate) struct MemberList;
-
-impl Rpc for MemberList {
-    type Response = etcd_client::MemberListResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(|mut client| async move { client.member_list().await })
-    }
-}
-
-/// Exchanges a password for a token. Never log the response: its `Debug` output shows the token.
-#[derive(Clone)]
-pub(crate) struct Authenticate {
-    pub user: String,
-    pub password: String,
-}
-
-impl Rpc for Authenticate {
-    type Response = etcd_client::AuthenticateResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport
-            .with_client(move |client| async move { client.auth_client().authenticate(self.user, self.password).await })
-    }
-}
-
-/// Lists the names of all users.
-#[derive(Clone)]
-pub(crate) struct UserList;
-
-impl Rpc for UserList {
-    type Response = etcd_client::UserListResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(|mut client| async move { client.user_list().await })
-    }
-}
-
-/// Reads the roles of a user.
-#[derive(Clone)]
-pub(crate) struct UserGet {
-    pub name: String,
-}
-
-impl Rpc for UserGet {
-    type Response = etcd_client::UserGetResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(move |mut client| async move { client.user_get(self.name).await })
-    }
-}
-
-/// Lists the names of all roles.
-#[derive(Clone)]
-pub(crate) struct RoleList;
-
-impl Rpc for RoleList {
-    type Response = etcd_client::RoleListResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(|mut client| async move { client.role_list().await })
-    }
-}
-
-/// Reads the permissions of a role.
-#[derive(Clone)]
-pub(crate) struct RoleGet {
-    pub name: String,
-}
-
-impl Rpc for RoleGet {
-    type Response = etcd_client::RoleGetResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(move |mut client| async move { client.role_get(self.name).await })
-    }
-}
-
-/// Creates a lease.
-#[derive(Clone)]
-pub(crate) struct LeaseGrant {
-    pub seconds: i64,
-}
-
-impl Rpc for LeaseGrant {
-    type Response = etcd_client::LeaseGrantResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(move |mut client| async move { client.lease_grant(self.seconds, None).await })
-    }
-}
-
-/// Ends a lease, and deletes its keys.
-#[derive(Clone)]
-pub(crate) struct LeaseRevoke {
-    pub id: i64,
-}
-
-impl Rpc for LeaseRevoke {
-    type Response = etcd_client::LeaseRevokeResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(move |mut client| async move { client.lease_revoke(self.id).await })
-    }
-}
-
-/// Reads the remaining and the granted time of a lease.
-#[derive(Clone)]
-pub(crate) struct LeaseTimeToLive {
-    pub id: i64,
-}
-
-impl Rpc for LeaseTimeToLive {
-    type Response = etcd_client::LeaseTimeToLiveResponse;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(move |mut client| async move { client.lease_time_to_live(self.id, None).await })
-    }
-}
-
-/// Renews a lease once.
-#[derive(Clone)]
-pub(crate) struct LeaseKeepAlive {
-    pub id: i64,
-}
-
-/// Result of [`LeaseKeepAlive`].
 pub(crate) enum Renewal {
     Renewed,
     LeaseGone,
 }
 
-impl Rpc for LeaseKeepAlive {
-    type Response = Renewal;
-
-    fn send(self, transport: Transport<'_>) -> Reply<'_, Self::Response> {
-        transport.with_client(move |mut client| async move {
-            // Opening the stream renews the lease, and waits for etcd's response.
-            match client.lease_keep_alive(self.id).await {
-                Ok((keeper, responses)) => {
-                    tokio::spawn(close_keep_alive(keeper, responses));
-                    Ok(Renewal::Renewed)
-                }
-                Err(etcd_client::Error::LeaseKeepAliveError(_)) => Ok(Renewal::LeaseGone),
-                // `etcd-client` calls this a watch error.
-                Err(etcd_client::Error::WatchError(_)) => {
-                    Err(tonic::Status::unavailable("the stream ended without a response").into())
-                }
-                Err(error) => Err(error),
+/// Renews a lease once.
+pub(crate) fn lease_keep_alive(id: i64) -> Call<Renewal> {
+    call(move |mut client| async move {
+        // Opening the stream renews the lease, and waits for etcd's response.
+        match client.lease_keep_alive(id).await {
+            Ok((keeper, responses)) => {
+                tokio::spawn(close_keep_alive(keeper, responses));
+                Ok(Renewal::Renewed)
             }
-        })
-    }
+            Err(etcd_client::Error::LeaseKeepAliveError(_)) => Ok(Renewal::LeaseGone),
+            // `etcd-client` calls this a watch error.
+            Err(etcd_client::Error::WatchError(_)) => {
+                Err(tonic::Status::unavailable("the stream ended without a response").into())
+            }
+            Err(error) => Err(error),
+        }
+    })
 }
 
 /// Lets etcd end the stream, because its metrics count a cancelled stream as a failed request.

@@ -58,7 +58,8 @@ impl Inner {
         let mut may_retry = true;
         let status = loop {
             let connection = member.connection().await;
-            let status_call = self.send_unchecked(member, &connection, STATUS, rpc::Status, self.request_timeout).await;
+            let status_call =
+                self.send_unchecked(member, &connection, STATUS, rpc::status(), self.request_timeout).await;
             match status_call {
                 Ok(status) => break status,
                 Err(fault) if may_retry && (fault.stale || fault.stale_token) => may_retry = false,

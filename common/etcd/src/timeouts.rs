@@ -1,21 +1,17 @@
 //! Request timeouts that extend while data arrives. A large page on a slow link may take minutes, but a hung member is
 //! detected within seconds.
 
-use std::io;
-use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, timeout_at};
 
 /// Minimum bytes per timeout period that count as progress. Ping acknowledgements alone stay below this.
 const PROGRESS_BYTES_MIN: u64 = 4 * 1024;
 
 /// Total time limit for a response that keeps arriving.
-const RESPONSE_TIME_MAX: Duration = Duration::from_secs(120);
+pub(crate) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// The lowest supported upload rate for full transactions, in bytes per second.
 const UPLOAD_BYTES_PER_SECOND_MIN: usize = 64 * 1024;
@@ -56,6 +52,10 @@ impl From<Duration> for Timeouts {
 pub(crate) struct ReceivedBytes(AtomicU64);
 
 impl ReceivedBytes {
+    pub(crate) fn add(&self, bytes: usize) {
+        self.0.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -98,54 +98,6 @@ impl RequestDeadline {
         self.until = (now + self.timeouts.idle).min(last);
         self.bytes_at_last_check = received;
         Ok(())
-    }
-}
-
-/// A stream whose incoming bytes are counted.
-pub(crate) struct CountingStream<S> {
-    stream: S,
-    received: Arc<ReceivedBytes>,
-}
-
-impl<S> CountingStream<S> {
-    pub(crate) fn new(stream: S, received: Arc<ReceivedBytes>) -> Self {
-        CountingStream { stream, received }
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for CountingStream<S> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let before = buf.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(cx, buf);
-        let count = buf.filled().len().saturating_sub(before) as u64;
-        self.received.0.fetch_add(count, Ordering::Relaxed);
-        read
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for CountingStream<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Loads TLS settings from PEM files. The crypto provider is set explicitly, instead of using the process default.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,10 +20,18 @@ use crate::options::Options;
 /// The TLS files and server name for one cluster.
 #[derive(Debug)]
 pub(crate) struct Settings {
-    labels: &'static Labels,
-    ca: PathBuf,
-    pair: Option<(PathBuf, PathBuf)>,
+    ca: PemFile,
+    pair: Option<(PemFile, PemFile)>,
     server_name: Option<ServerName<'static>>,
+}
+
+/// A file, and its names in [`Error::TlsFile`].
+#[derive(Debug)]
+struct PemFile {
+    labels: &'static Labels,
+    what: &'static str,
+    setting: &'static str,
+    path: PathBuf,
 }
 
 /// A TLS configuration loaded from the files.
@@ -67,28 +75,18 @@ impl Settings {
         let labels = options.labels;
         let files = options.tls.clone().unwrap_or_default();
         let ca = files.ca.ok_or_else(|| Error::MissingCa { labels, endpoint: endpoint.to_owned() })?;
-        let tls_file_error = |what, setting, path, problem: &str| Error::TlsFile {
-            labels,
-            what,
-            setting,
-            path,
-            problem: problem.into(),
-        };
+        let file = |what, setting, path| PemFile { labels, what, setting, path };
         let pair = match (files.cert, files.key) {
-            (Some(cert), Some(key)) => Some((cert, key)),
+            (Some(cert), Some(key)) => Some((file(CERT, labels.cert_file, cert), file(KEY, labels.key_file, key))),
             (None, None) => None,
-            (Some(cert), None) => {
-                return Err(tls_file_error(CERT, labels.key_file, cert, "no private key is set for it"));
-            }
-            (None, Some(key)) => {
-                return Err(tls_file_error(KEY, labels.cert_file, key, "no certificate is set for it"));
-            }
+            (Some(cert), None) => return Err(file(CERT, labels.key_file, cert).error("no private key is set for it")),
+            (None, Some(key)) => return Err(file(KEY, labels.cert_file, key).error("no certificate is set for it")),
         };
         let server_name = options.server_name.clone().map(ServerName::try_from).transpose().map_err(|_| {
             let endpoint = options.server_name.clone().unwrap_or_default();
             Error::BadEndpoint { labels, endpoint, problem: format!("{} is not a host name", labels.server_name) }
         })?;
-        Ok(Settings { labels, ca, pair, server_name })
+        Ok(Settings { ca: file(CA, labels.ca_file, ca), pair, server_name })
     }
 
     /// The name the server's certificate must carry: the one configured, else the endpoint's host.
@@ -99,64 +97,44 @@ impl Settings {
     /// Reads all files; blocks on the disk.
     pub(crate) fn load(&self) -> Result<LoadedConfig, Error> {
         let mut hasher = DefaultHasher::new();
-        let roots = self.roots(&mut hasher)?;
+        let mut roots = RootCertStore::empty();
+        for certificate in self.ca.certificates(&mut hasher)? {
+            roots.add(certificate).map_err(|_| self.ca.error(PemError::Damaged))?;
+        }
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map_err(|error| self.file_error(CA, self.labels.ca_file, &self.ca, error))?
+            .map_err(|error| self.ca.error(error))?
             .with_root_certificates(roots);
         let mut flaw = None;
         let missing_cert_requested = Arc::default();
         let config = match &self.pair {
             None => builder.with_client_cert_resolver(Arc::new(NoCertificate(Arc::clone(&missing_cert_requested)))),
             Some((cert, key)) => {
-                let chain = self.certificates(CERT, self.labels.cert_file, cert, &mut hasher)?;
+                let chain = cert.certificates(&mut hasher)?;
                 flaw = chain.first().and_then(CertificateFlaw::of);
-                let private = self.read(KEY, self.labels.key_file, key, &mut hasher)?;
-                let identity = pem::identity(chain, &private);
-                builder.with_client_cert_resolver(
-                    identity.map_err(|error| self.file_error(KEY, self.labels.key_file, key, error))?,
-                )
+                let identity = pem::identity(chain, &key.read(&mut hasher)?);
+                builder.with_client_cert_resolver(identity.map_err(|error| key.error(error))?)
             }
         };
         Ok(LoadedConfig { config: Arc::new(config), fingerprint: hasher.finish(), flaw, missing_cert_requested })
     }
+}
 
-    fn roots(&self, hasher: &mut DefaultHasher) -> Result<RootCertStore, Error> {
-        let mut roots = RootCertStore::empty();
-        for certificate in self.certificates(CA, self.labels.ca_file, &self.ca, hasher)? {
-            roots
-                .add(certificate)
-                .map_err(|_| self.file_error(CA, self.labels.ca_file, &self.ca, PemError::Damaged))?;
-        }
-        Ok(roots)
+impl PemFile {
+    fn certificates(&self, hasher: &mut DefaultHasher) -> Result<Vec<CertificateDer<'static>>, Error> {
+        pem::certificates(&self.read(hasher)?).map_err(|error| self.error(error))
     }
 
-    fn certificates(
-        &self,
-        what: &'static str,
-        setting: &'static str,
-        path: &Path,
-        hasher: &mut DefaultHasher,
-    ) -> Result<Vec<CertificateDer<'static>>, Error> {
-        pem::certificates(&self.read(what, setting, path, hasher)?)
-            .map_err(|error| self.file_error(what, setting, path, error))
-    }
-
-    fn read(
-        &self,
-        what: &'static str,
-        setting: &'static str,
-        path: &Path,
-        hasher: &mut DefaultHasher,
-    ) -> Result<String, Error> {
-        let text = pem::read(path).map_err(|error| self.file_error(what, setting, path, error))?;
+    fn read(&self, hasher: &mut DefaultHasher) -> Result<String, Error> {
+        let text = pem::read(&self.path).map_err(|error| self.error(error))?;
         text.hash(hasher);
         Ok(text)
     }
 
-    fn file_error(&self, what: &'static str, setting: &'static str, path: &Path, problem: impl ToString) -> Error {
-        Error::TlsFile { labels: self.labels, what, setting, path: path.to_owned(), problem: problem.to_string() }
+    fn error(&self, problem: impl ToString) -> Error {
+        let PemFile { labels, what, setting, .. } = *self;
+        Error::TlsFile { labels, what, setting, path: self.path.clone(), problem: problem.to_string() }
     }
 }
 

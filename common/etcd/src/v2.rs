@@ -18,7 +18,7 @@ impl Etcd {
     /// The member cannot be asked, or refuses, as it does if the v2 API has its own users.
     pub async fn has_v2_keys(&self, endpoint: &str) -> io::Result<bool> {
         let member = self.inner.pool.given().iter().find(|member| member.url() == endpoint);
-        let response = request(member.ok_or(io::ErrorKind::NotFound)?.dial()).await?;
+        let response = request(&member.ok_or(io::ErrorKind::NotFound)?.dial).await?;
         match response.split(' ').nth(1) {
             Some("200") => Ok(response.contains("\"nodes\":[{")),
             Some("404") => Ok(false),

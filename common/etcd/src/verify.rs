@@ -41,7 +41,7 @@ impl Inner {
             let timeout = self.request_timeout.min(self.connect_timeout + VERIFY_TIMEOUT);
             // Name the caller's request in errors, instead of this internal status request.
             let method = Method { call, ..STATUS };
-            let status = self.send(member, connection, method, rpc::Status, timeout);
+            let status = self.send(member, connection, method, rpc::status(), timeout);
             // Poll the status request first, so that it opens the connection and receives any connection error.
             let (mut response, listed) =
                 tokio::join!(biased; status, self.list_unless_proxy(member, connection, timeout));
@@ -52,7 +52,7 @@ impl Inner {
                 Ok(())
             };
             if matches!(&response, Err(fault) if fault.stale_token) {
-                response = self.send(member, connection, method, rpc::Status, timeout).await;
+                response = self.send(member, connection, method, rpc::status(), timeout).await;
             }
             if matches!(&response, Err(Fault { error: Error::PermissionDenied { .. }, .. })) {
                 // The user may not call Status, so verify with a read: its response also has the cluster ID, and a

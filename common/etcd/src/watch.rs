@@ -13,7 +13,6 @@ use crate::convert::key_and_range_end;
 use crate::error::{Error, WatchError};
 use crate::fault::{CallContext, Fault, classify_message};
 use crate::pool::Member;
-use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::watch_health::WatchHealth;
 use crate::watch_merge::WatchMerger;
@@ -136,12 +135,11 @@ impl Etcd {
         let wanted = create.start_revision;
         let mut start = create.start_revision;
         loop {
-            let create = WatchCreateRequest { start_revision: start, ..create.clone() };
+            let create = Some(WatchCreateRequest { start_revision: start, ..create.clone() });
             let token = inner.token(member, &connection, inner.request_timeout).await?;
             let (requests, queue) = mpsc::channel(BUFFERED_REQUESTS);
-            let first = WatchRequest { request_union: Some(RequestUnion::Create(create.clone())) };
             // Sending cannot fail, because the queue is empty.
-            let _ = requests.try_send(first);
+            let _ = requests.try_send(WatchRequest { create, progress: None });
             let queue =
                 futures_util::stream::unfold(queue, async |mut queue| queue.recv().await.map(|next| (next, queue)));
             let at = inner.call_context(member, WATCH.call);
@@ -161,20 +159,21 @@ impl Etcd {
                         continue;
                     }
                     let health = WatchHealth::new(inner.watch_silence, start, next - 1);
-                    match refusal(at, &created) {
-                        None => {
-                            return Ok(WatchStream::new(
-                                self.clone(),
-                                Arc::clone(member),
-                                wanted,
-                                health,
-                                connection,
-                                responses,
-                                requests,
-                            ));
-                        }
-                        Some(fault) => fault,
-                    }
+                    let Some(fault) = refusal(at, &created) else {
+                        let etcd = self.clone();
+                        let member = Arc::clone(member);
+                        let _connection = connection;
+                        return Ok(WatchStream {
+                            etcd,
+                            member,
+                            start: wanted,
+                            health,
+                            responses,
+                            requests,
+                            _connection,
+                        });
+                    };
+                    fault
                 }
                 Ok((_, None)) => {
                     let problem = "the stream ended before the watch was created".to_owned();

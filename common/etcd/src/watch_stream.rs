@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd_core::kv::{Event, KeyValue, Revision};
+use common_runtime::lock;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tonic::{Code, Streaming};
@@ -14,7 +15,6 @@ use crate::convert;
 use crate::error::{Error, WatchError};
 use crate::fault::{CallContext, Fault, classify_message};
 use crate::pool::Member;
-use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchProgressRequest, WatchRequest, WatchResponse};
 use crate::watch_health::WatchHealth;
 
@@ -45,32 +45,20 @@ pub enum WatchMessage {
 
 /// One watch on one stream on one connection.
 pub(crate) struct WatchStream {
-    etcd: Etcd,
-    member: Arc<Member>,
+    pub etcd: Etcd,
+    pub member: Arc<Member>,
     /// The requested start revision.
-    start: Revision,
-    health: WatchHealth,
-    responses: Streaming<WatchResponse>,
-    requests: mpsc::Sender<WatchRequest>,
+    pub start: Revision,
+    pub health: WatchHealth,
+    pub responses: Streaming<WatchResponse>,
+    pub requests: mpsc::Sender<WatchRequest>,
     /// Held for the life of the stream.
-    _connection: Arc<Connection>,
+    pub _connection: Arc<Connection>,
 }
 
 type Sender = mpsc::Sender<Result<WatchMessage, WatchError>>;
 
 impl WatchStream {
-    pub(crate) fn new(
-        etcd: Etcd,
-        member: Arc<Member>,
-        start: Revision,
-        health: WatchHealth,
-        connection: Arc<Connection>,
-        responses: Streaming<WatchResponse>,
-        requests: mpsc::Sender<WatchRequest>,
-    ) -> Self {
-        WatchStream { etcd, member, start, health, responses, requests, _connection: connection }
-    }
-
     /// Forwards messages until the watch ends or the receiver is dropped. Reads only when the channel has room, so that
     /// HTTP/2 flow control passes the back-pressure to etcd.
     pub(crate) async fn run(mut self, out: Sender) {
@@ -105,9 +93,9 @@ impl WatchStream {
                     response = self.responses.message() => break response,
                     () = sleep_until(silent_at) => return Err(self.silent(silence_limit)),
                     _ = progress_timer.tick() => {
-                        let request = RequestUnion::Progress(WatchProgressRequest {});
+                        let request = WatchRequest { create: None, progress: Some(WatchProgressRequest {}) };
                         // A full queue means a stuck stream, which the timeout detects.
-                        let _ = self.requests.try_send(WatchRequest { request_union: Some(request) });
+                        let _ = self.requests.try_send(request);
                     }
                 }
             };
@@ -175,7 +163,7 @@ impl WatchStream {
     /// Fails if the member has stopped applying committed Raft entries.
     fn check_not_stalled(&self) -> Result<(), WatchError> {
         let inner = &self.etcd.inner;
-        let stalled = self.health.stalled(&inner.heads(), Instant::now());
+        let stalled = self.health.stalled(&lock(&inner.heads), Instant::now());
         let Some((revision, head)) = stalled else { return Ok(()) };
         let CallContext { labels, endpoint, .. } = inner.call_context(&self.member, WATCH.call);
         let after = inner.watch_silence;

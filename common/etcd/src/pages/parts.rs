@@ -26,6 +26,9 @@ const VALUE_BYTES_MIN: usize = 512;
 /// The position of a directory's first sample. Small directories have none, so that few values are read twice.
 const FIRST_SAMPLE: usize = 15;
 
+/// Maximum repeats of a page that was still arriving at its time limit.
+const SLOW_REPEATS_MAX: u32 = 3;
+
 /// A read in flight. It is a task, because unread responses would fill the connection's window and block other requests.
 pub(super) struct Part {
     read: JoinSet<Result<Page, Error>>,
@@ -64,10 +67,31 @@ pub(super) fn keys_after(page: &Page, limit: i64) -> i64 {
 
 /// Reads a page. Returns `None` if it is too large, and has more than one key.
 pub(super) async fn read_capped(etcd: &Etcd, request: ReadRange) -> Result<Option<Page>, Error> {
-    let can_shrink = request.limit > 1;
-    match etcd.read_within(request, if can_shrink { PAGE_BYTES_MAX } else { MAX_RESPONSE_BYTES }).await {
-        Err(Error::MessageTooLarge { .. }) if can_shrink => Ok(None),
+    let read = |limit: i64| {
+        let bytes_max = if limit > 1 { PAGE_BYTES_MAX } else { MAX_RESPONSE_BYTES };
+        etcd.read_within(ReadRange { limit, ..request.clone() }, bytes_max)
+    };
+    match repeat_if_slow(request.limit, read).await {
+        Err(Error::MessageTooLarge { .. }) if request.limit > 1 => Ok(None),
         page => page.map(Some),
+    }
+}
+
+/// Calls `read` with a number of keys, and again with fewer while the link is too slow for them.
+async fn repeat_if_slow<T, F>(mut limit: i64, read: impl Fn(i64) -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    let mut repeats = 0;
+    loop {
+        match read(limit).await {
+            Err(error) if error.is_slow_response() && repeats < SLOW_REPEATS_MAX => {
+                tracing::warn!(%error, keys = limit, "reading a page timed out; retrying with fewer keys");
+            }
+            page => return page,
+        }
+        repeats += 1;
+        limit = (limit / 4).max(1);
     }
 }
 
@@ -121,9 +145,32 @@ fn samples(directory: &[KeyValue]) -> impl Iterator<Item = &KeyValue> {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::RefCell;
     use std::collections::BTreeMap;
+    use std::time::Duration;
 
     use super::*;
+    use crate::labels::tests::STANDBY;
+    use crate::timeouts::RESPONSE_TIME_MAX;
+
+    /// Reads 64 keys from a server that times out for more than `fitting`. Returns the requested limits, and the success.
+    async fn limits_requested(fitting: i64, after: Duration) -> (Vec<i64>, bool) {
+        let limits = RefCell::new(Vec::new());
+        let read = |limit| {
+            limits.borrow_mut().push(limit);
+            let timeout = Error::Timeout { labels: &STANDBY, endpoint: String::new(), call: "a read", after };
+            std::future::ready(if limit <= fitting { Ok(()) } else { Err(timeout) })
+        };
+        let result = repeat_if_slow(64, read).await;
+        (limits.into_inner(), result.is_ok())
+    }
+
+    #[tokio::test]
+    async fn slow_page_is_repeated_with_fewer_keys_but_silence_fails_at_once() {
+        assert_eq!(limits_requested(10, RESPONSE_TIME_MAX).await, (vec![64, 16, 4], true));
+        assert_eq!(limits_requested(0, RESPONSE_TIME_MAX).await, (vec![64, 16, 4, 1], false));
+        assert_eq!(limits_requested(10, Duration::from_secs(10)).await, (vec![64], false));
+    }
 
     #[test]
     fn parts_of_mixed_directories_cover_the_range_in_few_pages_that_fit() {

@@ -1,30 +1,25 @@
-//! Records the TLS alert with which a server closed a connection.
+//! Counts the bytes that a connection receives, and records the TLS alert with which a server closed it.
 //!
 //! In TLS 1.3, a server rejects the client certificate only after the client has finished its handshake. The alert
 //! arrives in place of the first response, and the waiting request sees only "cancelled".
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use common_net::tls_error;
-use rustls::AlertDescription;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A TLS stream that records the first fatal alert it receives.
-pub(crate) struct AlertRecorder<S> {
-    stream: S,
-    alert: Arc<OnceLock<AlertDescription>>,
+use crate::connection::ConnectionDetails;
+
+/// A stream that adds the received bytes and the first fatal alert to the details of its connection.
+pub(crate) struct ObservedStream<S> {
+    pub stream: S,
+    pub details: Arc<ConnectionDetails>,
 }
 
-impl<S> AlertRecorder<S> {
-    pub(crate) fn new(stream: S, alert: Arc<OnceLock<AlertDescription>>) -> Self {
-        AlertRecorder { stream, alert }
-    }
-}
-
-impl<S: AsyncRead + Unpin> AlertRecorder<S> {
+impl<S: AsyncRead + Unpin> ObservedStream<S> {
     /// Delays a write error until all incoming data is read. The server closes the connection right after its alert,
     /// and HTTP/2 stops reading after a failed write.
     fn drain_before_error<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
@@ -40,19 +35,21 @@ impl<S: AsyncRead + Unpin> AlertRecorder<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for AlertRecorder<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = buf.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(cx, buf);
+        self.details.received.add(buf.filled().len().saturating_sub(before));
         if let Poll::Ready(Err(error)) = &read
             && let Some(rustls::Error::AlertReceived(alert)) = tls_error::find(error)
         {
-            let _ = self.alert.set(*alert);
+            let _ = self.details.alert.set(*alert);
         }
         read
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for AlertRecorder<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ObservedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, buf);
         self.drain_before_error(cx, written)
@@ -85,6 +82,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for AlertRecorder<S> {
 mod tests {
     use std::task::Waker;
 
+    use rustls::AlertDescription;
+
     use super::*;
 
     /// A connection that the server has closed, with its remaining read results in reverse order.
@@ -110,7 +109,7 @@ mod tests {
         }
     }
 
-    fn write(stream: &mut AlertRecorder<Closed>) -> Poll<Result<usize, io::ErrorKind>> {
+    fn write(stream: &mut ObservedStream<Closed>) -> Poll<Result<usize, io::ErrorKind>> {
         Pin::new(stream).poll_write(&mut Context::from_waker(Waker::noop()), b"request").map_err(|error| error.kind())
     }
 
@@ -118,16 +117,17 @@ mod tests {
     fn alert_is_recorded_even_if_a_write_fails_first() {
         let alert = rustls::Error::AlertReceived(AlertDescription::UnknownCA);
         let reads = vec![Poll::Ready(Err(io::Error::other(alert))), Poll::Ready(Ok(&b"settings"[..])), Poll::Pending];
-        let mut stream = AlertRecorder::new(Closed(reads), Arc::default());
+        let mut stream = ObservedStream { stream: Closed(reads), details: Arc::default() };
         assert_eq!(write(&mut stream), Poll::Pending, "the runtime does not know yet that there is something to read");
         assert_eq!(write(&mut stream), Poll::Ready(Err(io::ErrorKind::BrokenPipe)));
-        assert_eq!(stream.alert.get(), Some(&AlertDescription::UnknownCA));
+        assert_eq!(stream.details.alert.get(), Some(&AlertDescription::UnknownCA));
+        assert_eq!(stream.details.received.bytes(), 8);
     }
 
     #[test]
     fn write_to_a_closed_connection_fails_without_an_alert() {
-        let mut stream = AlertRecorder::new(Closed(Vec::new()), Arc::default());
+        let mut stream = ObservedStream { stream: Closed(Vec::new()), details: Arc::default() };
         assert_eq!(write(&mut stream), Poll::Ready(Err(io::ErrorKind::BrokenPipe)));
-        assert_eq!(stream.alert.get(), None);
+        assert_eq!(stream.details.alert.get(), None);
     }
 }
