@@ -5,8 +5,7 @@
 
 use serde_json::json;
 
-use crate::usage::fields_at_path;
-use crate::wire::{Message, edit_at};
+use crate::wire::{Message, edit_at, fields_at_path};
 use crate::{Encoding, PROTOBUF, document};
 
 /// Replaces the name of the volume in a decrypted VolumeAttachment with what a CSI attacher needs from that volume.

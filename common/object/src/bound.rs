@@ -3,12 +3,10 @@
 //! Tags are those of k8s.io/api v0.36.3, `core/v1/generated.proto` and `admissionregistration/v1/generated.proto`, of
 //! kube-aggregator, and of `api/platform/v1/generated.proto` in github.com/tkestack/tke.
 
-use serde_json::Value;
-
 use super::{Encoding, Header};
 use crate::document;
-use crate::usage::fields_at_path;
-use crate::wire::{WireError, fields, lossy};
+use crate::stored::Object;
+use crate::wire::{fields_at_path, lossy};
 
 /// Computes [`Header::bound_to`]. Returns an empty string for other kinds and for undecodable values.
 pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
@@ -18,19 +16,19 @@ pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
     };
     let group = header.api_version.split_once('/').map_or("", |(group, _)| group);
     match (group, header.kind.as_str()) {
-        ("", "PersistentVolumeClaim") => read(&[2, 2, 3], "/spec/volumeName"),
+        ("", "PersistentVolumeClaim") => read(&[2, 3], "/spec/volumeName"),
         ("", "PersistentVolume") => {
-            in_namespace(read(&[2, 2, 4, 2], "/spec/claimRef/namespace"), read(&[2, 2, 4, 3], "/spec/claimRef/name"))
+            in_namespace(read(&[2, 4, 2], "/spec/claimRef/namespace"), read(&[2, 4, 3], "/spec/claimRef/name"))
         }
         ("apiregistration.k8s.io", "APIService") => {
-            in_namespace(read(&[2, 2, 1, 1], "/spec/service/namespace"), read(&[2, 2, 1, 2], "/spec/service/name"))
+            in_namespace(read(&[2, 1, 1], "/spec/service/namespace"), read(&[2, 1, 2], "/spec/service/name"))
         }
         ("admissionregistration.k8s.io", "ValidatingAdmissionPolicyBinding" | "MutatingAdmissionPolicyBinding") => {
-            in_namespace(read(&[2, 2, 2, 2], "/spec/paramRef/namespace"), read(&[2, 2, 2, 1], "/spec/paramRef/name"))
+            in_namespace(read(&[2, 2, 2], "/spec/paramRef/namespace"), read(&[2, 2, 1], "/spec/paramRef/name"))
         }
-        ("storage.k8s.io", "VolumeAttachment") => read(&[2, 2, 2, 1], "/spec/source/persistentVolumeName"),
-        ("platform.tkestack.io", "Machine") => read(&[2, 2, 3], "/spec/clusterName"),
-        ("platform.tkestack.io", "ClusterCredential") => read(&[2, 3], "/clusterName"),
+        ("storage.k8s.io", "VolumeAttachment") => read(&[2, 2, 1], "/spec/source/persistentVolumeName"),
+        ("platform.tkestack.io", "Machine") => read(&[2, 3], "/spec/clusterName"),
+        ("platform.tkestack.io", "ClusterCredential") => read(&[3], "/clusterName"),
         _ => String::new(),
     }
 }
@@ -38,7 +36,7 @@ pub(super) fn bound_to(header: &Header, plain: &[u8]) -> String {
 /// Computes [`Header::backend_namespaces`]. A webhook with a URL and a local APIService have none.
 pub(super) fn backend_namespaces(header: &Header, plain: &[u8]) -> Vec<String> {
     let mut namespaces: Vec<String> = match (header.kind.as_str(), Encoding::of(plain)) {
-        ("Service", _) if read(plain, &[2, 2, 4], "/spec/type") == "LoadBalancer" => vec![header.namespace.clone()],
+        ("Service", _) if read(plain, &[2, 4], "/spec/type") == "LoadBalancer" => vec![header.namespace.clone()],
         ("APIService", _) => bound_to(header, plain).split('/').take(1).map(str::to_owned).collect(),
         ("MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration", Some(Encoding::Protobuf)) => {
             fields_at_path(&plain[4..], &[2, 2, 2, 1, 1]).into_iter().map(lossy).collect()
@@ -55,30 +53,9 @@ pub(super) fn backend_namespaces(header: &Header, plain: &[u8]) -> Vec<String> {
     namespaces
 }
 
-/// The text of a field, in any encoding.
+/// The text of a field, or an empty one.
 fn read(plain: &[u8], tags: &[u32], pointer: &str) -> String {
-    match Encoding::of(plain) {
-        // The four magic bytes are followed by runtime.Unknown, whose field 2 is the object.
-        Some(Encoding::Protobuf) => text(&plain[4..], tags).unwrap_or_default(),
-        Some(Encoding::Json | Encoding::Cbor) => {
-            let object = document::parse(plain).unwrap_or_default();
-            object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned()
-        }
-        None => String::new(),
-    }
-}
-
-/// The text of the field at a path of tags.
-fn text(message: &[u8], path: &[u32]) -> Result<String, WireError> {
-    let Some((tag, rest)) = path.split_first() else { return Ok(String::from_utf8_lossy(message).into_owned()) };
-    let mut found = String::new();
-    for field in fields(message) {
-        let (other, field) = field?;
-        if other == *tag {
-            found = text(field.bytes()?, rest)?;
-        }
-    }
-    Ok(found)
+    Object::of(plain).map(|object| object.text(tags, pointer)).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::usage::fields_at_path;
-use crate::wire::lossy;
+use crate::wire::{fields_at_path, text_at};
 use crate::{PROTOBUF, document};
 
 /// The field `data` of a decrypted ConfigMap. Empty if the value cannot be decoded.
@@ -12,6 +11,5 @@ pub fn data(plain: &[u8]) -> BTreeMap<String, String> {
         let mut object = document::parse(plain).unwrap_or_default();
         return object.get_mut("data").and_then(|data| serde_json::from_value(data.take()).ok()).unwrap_or_default();
     };
-    let text = |entry: &[u8], tag: u32| fields_at_path(entry, &[tag]).pop().map(lossy).unwrap_or_default();
-    fields_at_path(envelope, &[2, 2]).into_iter().map(|entry| (text(entry, 1), text(entry, 2))).collect()
+    fields_at_path(envelope, &[2, 2]).into_iter().map(|entry| (text_at(entry, &[1]), text_at(entry, &[2]))).collect()
 }

@@ -2,39 +2,22 @@
 
 use serde_json::Value;
 
-use crate::wire::{Field, fields};
-use crate::{Encoding, document};
+use crate::stored::Object;
+use crate::wire::{fields_at_path, text_at};
 
 /// Conditions of a Job that has ended. Source: `IsJobFinished` in kubernetes/pkg/controller/job/util.
-const ENDED: [&[u8]; 2] = [b"Complete", b"Failed"];
+const ENDED: [&str; 2] = ["Complete", "Failed"];
 
 /// Whether a decrypted value is a finished Job. Returns false if it cannot be decoded.
 pub fn has_ended(plain: &[u8]) -> bool {
-    match Encoding::of(plain) {
-        Some(Encoding::Protobuf) => protobuf(plain),
-        Some(Encoding::Json | Encoding::Cbor) => json_has_ended(&document::parse(plain).unwrap_or_default()),
+    match Object::of(plain) {
+        // The path is status.conditions. Source of the tags: k8s.io/api/batch/v1/generated.proto.
+        Some(Object::Protobuf(job)) => fields_at_path(job, &[3, 1])
+            .into_iter()
+            .any(|condition| ENDED.contains(&text_at(condition, &[1]).as_str()) && text_at(condition, &[2]) == "True"),
+        Some(Object::Document(job)) => json_has_ended(&job),
         None => false,
     }
-}
-
-/// Yields every embedded message with the tag `wanted`. Source of the tags: k8s.io/api/batch/v1/generated.proto.
-fn messages(message: &[u8], wanted: u32) -> impl Iterator<Item = &[u8]> {
-    fields(message).filter_map(Result::ok).filter_map(move |field| match field {
-        (tag, Field::Bytes(bytes)) if tag == wanted => Some(bytes),
-        _ => None,
-    })
-}
-
-fn protobuf(plain: &[u8]) -> bool {
-    const ENVELOPE: usize = 4;
-    const RAW: u32 = 2;
-    const STATUS: u32 = 3;
-    const CONDITIONS: u32 = 1;
-    let conditions = messages(plain.get(ENVELOPE..).unwrap_or_default(), RAW)
-        .flat_map(|job| messages(job, STATUS))
-        .flat_map(|status| messages(status, CONDITIONS));
-    let text = |condition, tag| messages(condition, tag).next().unwrap_or_default();
-    conditions.into_iter().any(|condition| ENDED.contains(&text(condition, 1)) && text(condition, 2) == b"True")
 }
 
 /// Whether a Job in JSON has the condition `Complete` or `Failed`.
@@ -42,7 +25,7 @@ pub fn json_has_ended(job: &Value) -> bool {
     let conditions = job.pointer("/status/conditions").and_then(Value::as_array);
     let is_end = |condition: &Value| {
         let kind = condition["type"].as_str().unwrap_or_default();
-        ENDED.contains(&kind.as_bytes()) && condition["status"] == "True"
+        ENDED.contains(&kind) && condition["status"] == "True"
     };
     conditions.is_some_and(|conditions| conditions.iter().any(is_end))
 }

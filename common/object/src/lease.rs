@@ -2,13 +2,9 @@
 //!
 //! Tags are those of k8s.io/api v0.36.3, `coordination/v1/generated.proto`.
 
-use std::time::UNIX_EPOCH;
-
-use serde_json::Value;
-
-use crate::usage::fields_at_path;
-use crate::wire::{Message, fields, lossy};
-use crate::{Encoding, PROTOBUF, document, header};
+use crate::stored::{Object, unix_seconds};
+use crate::wire::{Message, number_at};
+use crate::{PROTOBUF, header};
 
 /// The fields of a Lease that decide an election. Times are Unix seconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,9 +24,12 @@ impl Lease {
     /// Decodes a decrypted value. Returns `None` unless it is a Lease.
     pub fn decode(plain: &[u8]) -> Option<Lease> {
         let header = header(plain).ok().filter(|header| header.kind == "Lease")?;
-        let spec = match Encoding::of(plain)? {
-            Encoding::Protobuf => protobuf_spec(&plain[PROTOBUF.len()..]),
-            Encoding::Json | Encoding::Cbor => json_spec(&document::parse(plain)?["spec"]),
+        let object = Object::of(plain)?;
+        let renewed = match &object {
+            Object::Protobuf(lease) => number_at(lease, &[2, 4], 1),
+            Object::Document(lease) => {
+                lease["spec"]["renewTime"].as_str().and_then(unix_seconds).map(i64::unsigned_abs)
+            }
         };
         Some(Lease {
             namespace: header.namespace,
@@ -38,7 +37,9 @@ impl Lease {
             uid: header.uid,
             created: header.created.unwrap_or(0).unsigned_abs(),
             labels: header.labels,
-            ..spec
+            holder: object.text(&[2, 1], "/spec/holderIdentity"),
+            duration_seconds: object.number(&[2], 2, "/spec/leaseDurationSeconds"),
+            renewed,
         })
     }
 
@@ -66,29 +67,6 @@ impl Lease {
         let type_meta = Message::default().bytes(1, "coordination.k8s.io/v1").bytes(2, "Lease");
         let envelope = Message::default().bytes(1, type_meta).bytes(2, object).bytes(3, "").bytes(4, "");
         [PROTOBUF, envelope.as_ref()].concat()
-    }
-}
-
-fn protobuf_spec(envelope: &[u8]) -> Lease {
-    let number = |path: &[u32], tag| {
-        let message = fields_at_path(envelope, path).pop()?;
-        fields(message).map_while(Result::ok).find(|(found, _)| *found == tag)?.1.number().ok()
-    };
-    Lease {
-        holder: fields_at_path(envelope, &[2, 2, 1]).pop().map(lossy).unwrap_or_default(),
-        duration_seconds: number(&[2, 2], 2),
-        renewed: number(&[2, 2, 4], 1),
-        ..Lease::default()
-    }
-}
-
-fn json_spec(spec: &Value) -> Lease {
-    let renewed = spec["renewTime"].as_str().and_then(|time| humantime::parse_rfc3339(time).ok());
-    Lease {
-        holder: spec["holderIdentity"].as_str().unwrap_or_default().to_owned(),
-        duration_seconds: spec["leaseDurationSeconds"].as_u64(),
-        renewed: renewed.and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map(|since| since.as_secs()),
-        ..Lease::default()
     }
 }
 

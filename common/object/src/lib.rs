@@ -26,6 +26,7 @@ pub mod object_key;
 pub mod plural;
 pub mod pod;
 mod protobuf;
+mod stored;
 mod usage;
 pub mod wire;
 

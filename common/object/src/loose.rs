@@ -4,11 +4,11 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::time::UNIX_EPOCH;
 
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::{DecodeError, Encoding, Header, Owner, is_kept};
+use crate::stored::unix_seconds;
 
 /// The parts of an object that a header is made of.
 #[derive(Default)]
@@ -95,8 +95,7 @@ struct Seconds(Option<i64>);
 
 impl LenientDecode for Seconds {
     fn text(text: &str) -> Option<Seconds> {
-        let since = humantime::parse_rfc3339(text).ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        Some(Seconds(since.and_then(|since| i64::try_from(since.as_secs()).ok())))
+        Some(Seconds(unix_seconds(text)))
     }
 }
 

@@ -1,11 +1,10 @@
 //! Finds an object's last writer in `metadata.managedFields`.
 
-use std::time::UNIX_EPOCH;
+use crate::stored::{Object, unix_seconds};
+use crate::wire::{fields_at_path, number_at, text_at};
 
-use crate::wire::{Field, fields};
-use crate::{Encoding, document};
-
-/// Tags in ObjectMeta, ManagedFieldsEntry and Time. Source: k8s.io/apimachinery/pkg/apis/meta/v1/generated.proto.
+/// Tags in an object, ObjectMeta, ManagedFieldsEntry and Time. Source: k8s.io/apimachinery/pkg/apis/meta/v1/generated.proto.
+const METADATA: u32 = 1;
 const MANAGED_FIELDS: u32 = 17;
 const MANAGER: u32 = 1;
 const TIME: u32 = 4;
@@ -38,9 +37,13 @@ pub fn changing_manager(before: &[u8], after: &[u8]) -> Option<String> {
 
 /// The entries of an object, without those of its status.
 fn entries(plain: &[u8]) -> Option<Vec<Entry>> {
-    let mut entries = match Encoding::of(plain)? {
-        Encoding::Protobuf => protobuf(plain)?,
-        Encoding::Json | Encoding::Cbor => json(&document::as_json(plain)?)?,
+    let mut entries: Vec<Entry> = match Object::of(plain)? {
+        Object::Protobuf(object) => {
+            fields_at_path(object, &[METADATA, MANAGED_FIELDS]).into_iter().map(protobuf_entry).collect()
+        }
+        Object::Document(object) => {
+            object.pointer("/metadata/managedFields")?.as_array()?.iter().map(json_entry).collect()
+        }
     };
     entries.retain(|entry| entry.subresource != "status");
     Some(entries)
@@ -51,56 +54,35 @@ pub fn last_write_time(plain: &[u8]) -> Option<i64> {
     entries(plain)?.iter().map(|entry| entry.seconds).max().filter(|seconds| *seconds > 0)
 }
 
-#[derive(Default, PartialEq, Eq)]
+/// Whether an object records that only its status was written since a time in Unix seconds. An entry without a time, like
+/// that of the scale subresource, can be of any age.
+pub fn is_unedited_since(plain: &[u8], seconds: i64) -> bool {
+    let entries = entries(plain).unwrap_or_default();
+    !entries.is_empty() && entries.iter().all(|entry| (1..seconds).contains(&entry.seconds))
+}
+
+#[derive(PartialEq, Eq)]
 struct Entry {
     manager: String,
     subresource: String,
     seconds: i64,
 }
 
-fn protobuf(plain: &[u8]) -> Option<Vec<Entry>> {
-    const ENVELOPE: usize = 4;
-    const RAW: u32 = 2;
-    const METADATA: u32 = 1;
-    let inner = |message, wanted| {
-        let found = fields(message).filter_map(Result::ok).find(|(tag, _)| *tag == wanted);
-        found.and_then(|(_, field): (u32, Field<'_>)| field.bytes().ok())
-    };
-    let metadata = inner(inner(plain.get(ENVELOPE..)?, RAW)?, METADATA)?;
-    let entries = fields(metadata).filter_map(Result::ok).filter(|(tag, _)| *tag == MANAGED_FIELDS);
-    Some(entries.filter_map(|(_, entry)| entry_of(entry.bytes().ok()?)).collect())
-}
-
-fn entry_of(message: &[u8]) -> Option<Entry> {
-    let mut entry = Entry::default();
-    for field in fields(message) {
-        match field.ok()? {
-            (MANAGER, text) => entry.manager = text.text().ok()?,
-            (SUBRESOURCE, text) => entry.subresource = text.text().ok()?,
-            (TIME, time) => {
-                let seconds = fields(time.bytes().ok()?).filter_map(Result::ok).find(|(tag, _)| *tag == SECONDS);
-                entry.seconds = seconds.and_then(|(_, seconds)| seconds.number().ok()).map_or(0, u64::cast_signed);
-            }
-            _ => {}
-        }
+fn protobuf_entry(entry: &[u8]) -> Entry {
+    Entry {
+        manager: text_at(entry, &[MANAGER]),
+        subresource: text_at(entry, &[SUBRESOURCE]),
+        seconds: number_at(entry, &[TIME], SECONDS).map_or(0, u64::cast_signed),
     }
-    Some(entry)
 }
 
-fn json(plain: &[u8]) -> Option<Vec<Entry>> {
-    let object: serde_json::Value = serde_json::from_slice(plain).ok()?;
-    let text = |entry: &serde_json::Value, field: &str| entry[field].as_str().unwrap_or_default().to_owned();
-    let seconds = |entry: &serde_json::Value| {
-        let time = humantime::parse_rfc3339(&text(entry, "time")).ok()?;
-        i64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_secs()).ok()
-    };
-    let entries = object.pointer("/metadata/managedFields")?.as_array()?;
-    let entry = |entry| Entry {
-        manager: text(entry, "manager"),
-        subresource: text(entry, "subresource"),
-        seconds: seconds(entry).unwrap_or(0),
-    };
-    Some(entries.iter().map(entry).collect())
+fn json_entry(entry: &serde_json::Value) -> Entry {
+    let text = |field: &str| entry[field].as_str().unwrap_or_default().to_owned();
+    Entry {
+        manager: text("manager"),
+        subresource: text("subresource"),
+        seconds: unix_seconds(&text("time")).unwrap_or(0),
+    }
 }
 
 #[cfg(test)]

@@ -24,18 +24,12 @@ impl<'a> ObjectKey<'a> {
         let parts = Parts::of(relative)?;
         let text = |bytes| std::str::from_utf8(bytes).ok();
         Some(ObjectKey {
-            group: match parts.group {
-                Some(group) => Some(text(group)?),
-                None => None,
-            },
+            group: parts.group.map(str::from_utf8).transpose().ok()?,
             resource: match (parts.group, text(parts.resource)?) {
                 (None, stored) => api_name(stored),
                 (Some(_), resource) => resource,
             },
-            namespace: match parts.namespace {
-                Some(namespace) => Some(text(namespace)?),
-                None => None,
-            },
+            namespace: parts.namespace.map(str::from_utf8).transpose().ok()?,
             name: text(parts.name)?,
         })
     }

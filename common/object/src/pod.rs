@@ -4,11 +4,11 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::usage::fields_at_path;
-use crate::wire::{Message, edit_at, fields, lossy};
-use crate::{Encoding, Header, PROTOBUF, document, header};
+use crate::stored::Object;
+use crate::wire::{Message, edit_at, fields};
+use crate::{Header, PROTOBUF, header};
 
 /// The default of `spec.terminationGracePeriodSeconds`.
 const GRACE_SECONDS_DEFAULT: u64 = 30;
@@ -91,45 +91,6 @@ pub fn without_refusal(plain: &[u8]) -> Option<Vec<u8>> {
 /// The `metadata.generation` of any object, or 0. An API server raises it with every change of the spec.
 pub fn generation(plain: &[u8]) -> u64 {
     Object::of(plain).and_then(|object| object.number(&[1], 7, "/metadata/generation")).unwrap_or(0)
-}
-
-/// An object whose fields are named by both their protobuf tags and their JSON pointer.
-enum Object<'a> {
-    Protobuf(&'a [u8]),
-    Document(Value),
-}
-
-impl<'a> Object<'a> {
-    fn of(plain: &'a [u8]) -> Option<Object<'a>> {
-        match Encoding::of(plain)? {
-            Encoding::Protobuf => fields_at_path(&plain[PROTOBUF.len()..], &[2]).pop().map(Object::Protobuf),
-            Encoding::Json | Encoding::Cbor => document::parse(plain).map(Object::Document),
-        }
-    }
-
-    fn has(&self, tags: &[u32], pointer: &str) -> bool {
-        match self {
-            Object::Protobuf(message) => !fields_at_path(message, tags).is_empty(),
-            Object::Document(object) => object.pointer(pointer).is_some(),
-        }
-    }
-
-    fn text(&self, tags: &[u32], pointer: &str) -> String {
-        match self {
-            Object::Protobuf(message) => fields_at_path(message, tags).pop().map(lossy).unwrap_or_default(),
-            Object::Document(object) => object.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned(),
-        }
-    }
-
-    fn number(&self, parent: &[u32], tag: u32, pointer: &str) -> Option<u64> {
-        match self {
-            Object::Protobuf(message) => {
-                let parent = fields_at_path(message, parent).pop()?;
-                fields(parent).map_while(Result::ok).find(|(found, _)| *found == tag)?.1.number().ok()
-            }
-            Object::Document(object) => object.pointer(pointer)?.as_u64(),
-        }
-    }
 }
 
 #[cfg(test)]

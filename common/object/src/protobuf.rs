@@ -99,7 +99,8 @@ fn seconds(time: Field) -> Result<Option<i64>, WireError> {
     Ok(seconds)
 }
 
-fn pair<'a>(entry: Field<'a>) -> Result<(&'a [u8], &'a [u8]), WireError> {
+/// The key and the value of a map's entry.
+pub(crate) fn pair<'a>(entry: Field<'a>) -> Result<(&'a [u8], &'a [u8]), WireError> {
     let mut pair: (&'a [u8], &'a [u8]) = (&[], &[]);
     for field in fields(entry.bytes()?) {
         match field? {

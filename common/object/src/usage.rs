@@ -4,9 +4,10 @@
 
 use serde_json::Value;
 
-use super::{Encoding, Header, PROTOBUF};
+use super::Header;
 use crate::document;
-use crate::wire::fields;
+use crate::stored::Object;
+use crate::wire::fields_at_path;
 
 /// The kinds that programs use as locks, apart from Leases. Only their headers have [`Header::annotation_names`].
 pub const LOCK_KINDS: [&str; 2] = ["ConfigMap", "Endpoints"];
@@ -20,18 +21,15 @@ pub(super) fn annotation_names(plain: &[u8]) -> Vec<String> {
 /// See [`Header::targets_pods`].
 pub(super) fn targets_pods(header: &Header, plain: &[u8]) -> bool {
     let paths: &[&[u32]] = match header.kind.as_str() {
-        // Protobuf tag paths: object.subsets.{addresses,notReadyAddresses}.targetRef.kind.
-        "Endpoints" => &[&[2, 2, 1, 2, 1], &[2, 2, 2, 2, 1]],
-        // Protobuf tag path: object.endpoints.targetRef.kind.
-        "EndpointSlice" => &[&[2, 2, 4, 1]],
+        // Protobuf tag paths: subsets.{addresses,notReadyAddresses}.targetRef.kind.
+        "Endpoints" => &[&[2, 1, 2, 1], &[2, 2, 2, 1]],
+        // Protobuf tag path: endpoints.targetRef.kind.
+        "EndpointSlice" => &[&[2, 4, 1]],
         _ => return false,
     };
-    match Encoding::of(plain) {
-        Some(Encoding::Protobuf) => {
-            paths.iter().any(|path| fields_at_path(&plain[PROTOBUF.len()..], path).contains(&&b"Pod"[..]))
-        }
-        Some(Encoding::Json | Encoding::Cbor) => {
-            let object = document::parse(plain).unwrap_or_default();
+    match Object::of(plain) {
+        Some(Object::Protobuf(object)) => paths.iter().any(|path| fields_at_path(object, path).contains(&&b"Pod"[..])),
+        Some(Object::Document(object)) => {
             let addresses = items(&object["subsets"])
                 .flat_map(|subset| items(&subset["addresses"]).chain(items(&subset["notReadyAddresses"])));
             addresses.chain(items(&object["endpoints"])).any(|address| address["targetRef"]["kind"] == "Pod")
@@ -42,13 +40,6 @@ pub(super) fn targets_pods(header: &Header, plain: &[u8]) -> bool {
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
-}
-
-/// All fields at a path of tags.
-pub(super) fn fields_at_path<'a>(message: &'a [u8], path: &[u32]) -> Vec<&'a [u8]> {
-    let Some((tag, rest)) = path.split_first() else { return vec![message] };
-    let inner = fields(message).filter_map(Result::ok).filter(|(found, _)| found == tag);
-    inner.filter_map(|(_, field)| field.bytes().ok()).flat_map(|message| fields_at_path(message, rest)).collect()
 }
 
 #[cfg(test)]

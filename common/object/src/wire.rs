@@ -135,6 +135,24 @@ impl AsRef<[u8]> for Message {
     }
 }
 
+/// All fields at a path of tags.
+pub(crate) fn fields_at_path<'a>(message: &'a [u8], path: &[u32]) -> Vec<&'a [u8]> {
+    let Some((tag, rest)) = path.split_first() else { return vec![message] };
+    let inner = fields(message).filter_map(Result::ok).filter(|(found, _)| found == tag);
+    inner.filter_map(|(_, field)| field.bytes().ok()).flat_map(|message| fields_at_path(message, rest)).collect()
+}
+
+/// The last string at a path of tags, or an empty one.
+pub(crate) fn text_at(message: &[u8], path: &[u32]) -> String {
+    fields_at_path(message, path).pop().map(lossy).unwrap_or_default()
+}
+
+/// A number in the last message at a path of tags.
+pub(crate) fn number_at(message: &[u8], parent: &[u32], tag: u32) -> Option<u64> {
+    let parent = fields_at_path(message, parent).pop()?;
+    fields(parent).map_while(Result::ok).find(|(found, _)| *found == tag)?.1.number().ok()
+}
+
 /// Replaces the embedded message at a path of tags. All other bytes stay as they are.
 pub(crate) fn edit_at(message: &[u8], path: &[u32], edit: impl FnOnce(&[u8]) -> Vec<u8>) -> Option<Vec<u8>> {
     let Some((wanted, rest)) = path.split_first() else { return Some(edit(message)) };

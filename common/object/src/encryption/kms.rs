@@ -5,12 +5,13 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use aws_lc_rs::digest::{Context, SHA256};
-use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk};
+use aws_lc_rs::hkdf::{HKDF_SHA256, Prk};
 use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use super::aes::Gcm;
 use super::{Failure, random};
+use crate::protobuf::pair;
 use crate::wire::{Message, WireError, fields};
 
 /// Capacity of the data key cache, which evicts the oldest key. An API server creates one key per start or key
@@ -98,15 +99,7 @@ impl<'a> Envelope<'a> {
                 (2, text) => key_id = str::from_utf8(text.bytes()?).map_err(|_| WireError)?.to_owned(),
                 (3, bytes) => source = bytes.bytes()?,
                 (4, entry) => {
-                    let mut key: &[u8] = &[];
-                    let mut value: &[u8] = &[];
-                    for field in fields(entry.bytes()?) {
-                        match field? {
-                            (1, text) => key = text.bytes()?,
-                            (2, bytes) => value = bytes.bytes()?,
-                            _ => {}
-                        }
-                    }
+                    let (key, value) = pair(entry)?;
                     let key = str::from_utf8(key).map_err(|_| WireError)?;
                     annotations.insert(key.to_owned(), Bytes::copy_from_slice(value));
                 }
@@ -162,16 +155,8 @@ fn derive(seed: &[u8], info: &[u8]) -> Option<Zeroizing<[u8; 32]>> {
         return None;
     }
     let mut key = Zeroizing::new([0; 32]);
-    Prk::new_less_safe(HKDF_SHA256, seed).expand(&[info], KeyLength).ok()?.fill(&mut *key).ok()?;
+    Prk::new_less_safe(HKDF_SHA256, seed).expand(&[info], HKDF_SHA256).ok()?.fill(&mut *key).ok()?;
     Some(key)
-}
-
-struct KeyLength;
-
-impl KeyType for KeyLength {
-    fn len(&self) -> usize {
-        32
-    }
 }
 
 /// The data keys that KMS plugins unwrapped, by the digests of their requests.
