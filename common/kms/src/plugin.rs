@@ -81,21 +81,6 @@ impl Kms {
         Kms { plugins: config.kms_plugins().iter().map(Plugin::new).collect() }
     }
 
-    /// Checks the health and API version of every plugin.
-    pub async fn check(&self) -> Result<(), KmsError> {
-        for plugin in &self.plugins {
-            let response: StatusResponse = plugin.call("/v2.KeyManagementService/Status", StatusRequest {}, "").await?;
-            if response.healthz != "ok" {
-                return Err(KmsError::Unhealthy { plugin: plugin.name(), problem: response.healthz });
-            }
-            if !matches!(response.version.as_str(), "v2" | "v2beta1") {
-                let problem = format!("it uses API version {:?} instead of v2", response.version);
-                return Err(KmsError::Unhealthy { plugin: plugin.name(), problem });
-            }
-        }
-        Ok(())
-    }
-
     /// Unwraps each data key that the page needs and the keyring lacks. Other values cost only a prefix check.
     ///
     /// # Errors
@@ -131,9 +116,7 @@ impl Kms {
             key_id: request.key_id.clone(),
             annotations: request.annotations.clone().into_iter().collect(),
         };
-        let response: DecryptResponse =
-            plugin.call("/v2.KeyManagementService/Decrypt", message, &request.key_id).await?;
-        Ok(Zeroizing::new(response.plaintext))
+        Ok(Zeroizing::new(plugin.decrypt(message, &request.key_id).await?.plaintext))
     }
 }
 
@@ -156,31 +139,23 @@ impl Plugin {
         Plugin { config: config.clone(), channel }
     }
 
-    fn name(&self) -> String {
-        self.config.name.clone()
-    }
-
-    async fn call<Q, A>(&self, path: &'static str, request: Q, key_id: &str) -> Result<A, KmsError>
-    where
-        Q: Message + 'static,
-        A: Message + Default + 'static,
-    {
+    async fn decrypt(&self, request: DecryptRequest, key_id: &str) -> Result<DecryptResponse, KmsError> {
         let exchange = async {
             let mut grpc = Grpc::new(self.channel.clone());
             grpc.ready().await.map_err(|error| Status::from_error(Box::new(error)))?;
-            let codec: ProstCodec<Q, A> = ProstCodec::default();
-            grpc.unary(Request::new(request), PathAndQuery::from_static(path), codec).await
+            let path = PathAndQuery::from_static("/v2.KeyManagementService/Decrypt");
+            grpc.unary(Request::new(request), path, ProstCodec::<DecryptRequest, DecryptResponse>::default()).await
         };
         let timeout = self.config.timeout;
         match tokio::time::timeout(timeout, exchange).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => Err(self.explain(&status, key_id)),
-            Err(_) => Err(KmsError::Slow { plugin: self.name(), timeout }),
+            Err(_) => Err(KmsError::Slow { plugin: self.config.name.clone(), timeout }),
         }
     }
 
     fn explain(&self, status: &Status, key_id: &str) -> KmsError {
-        let plugin = self.name();
+        let plugin = self.config.name.clone();
         let problem = root_cause(status);
         // Transport errors have a source, and the plugin's own errors have none.
         let failed = std::error::Error::source(status).is_some();
@@ -189,7 +164,7 @@ impl Plugin {
             code if failed || code == Code::Unimplemented => {
                 KmsError::Unreachable { plugin, socket: self.config.socket.clone(), problem }
             }
-            code if key_id.is_empty() || code == Code::Unavailable => KmsError::Unhealthy { plugin, problem },
+            Code::Unavailable => KmsError::Unhealthy { plugin, problem },
             _ => KmsError::Refused { plugin, key_id: key_id.to_owned(), problem },
         }
     }
@@ -238,17 +213,6 @@ impl tower_service::Service<Uri> for Connector {
         let path = self.path.clone();
         Box::pin(async move { UnixStream::connect(path).await.map(TokioIo::new) })
     }
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct StatusRequest {}
-
-#[derive(Clone, PartialEq, Message)]
-struct StatusResponse {
-    #[prost(string, tag = "1")]
-    version: String,
-    #[prost(string, tag = "2")]
-    healthz: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -75,7 +75,6 @@ async fn all_values_decrypt_and_decode_with_kms_and_cbor() -> Result<()> {
 
     let config = EncryptionConfig::parse(&encryption)?;
     let (keyring, kms) = (Keyring::new(&config)?, Kms::new(&config));
-    kms.check().await?;
     let values = stored(&etcd).await?;
     let one = values.iter().find(|kv| kv.key.starts_with(b"/registry/secrets/apps/")).context("no secret")?;
     ensure!(matches!(keyring.decrypt(&one.key, &one.value), Err(Undecryptable::NeedsKms(_))));
