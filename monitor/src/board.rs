@@ -1,10 +1,11 @@
 //! The monitor's shared state, which the HTTP handlers read.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use common_runtime::clock::now_ms;
+use common_runtime::lock;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::members::Agreement;
 use etcd_sync_core::link::side::{Side, Sides};
@@ -88,7 +89,7 @@ impl StatusBoard {
             headroom_seconds: observed.headroom.seconds,
         };
         self.publish("observed", &json!({"observed": observed, "sample": sample}));
-        let mut state = self.lock();
+        let mut state = lock(&self.inner);
         if state.samples.len() == SAMPLES_MAX {
             state.samples.pop_front();
         }
@@ -117,7 +118,7 @@ impl StatusBoard {
             StandbyRevision(record.role_entry.as_ref().map_or(0, |role| role.mod_revision))
         };
         let stored_result = record.current_verdict();
-        let mut state = self.lock();
+        let mut state = lock(&self.inner);
         state.history.invalidate_before(valid_from);
         if let Some(verdict) = stored_result {
             state.history.adopt_stored(&verdict);
@@ -125,17 +126,17 @@ impl StatusBoard {
     }
 
     pub fn last_observed(&self) -> Option<Observed> {
-        self.lock().observed.clone()
+        lock(&self.inner).observed.clone()
     }
 
     /// Stores the result of a member consistency check.
     pub fn record_members(&self, side: Side, agreement: Agreement) {
-        *self.lock().members.get_mut(side) = Some(agreement);
+        *lock(&self.inner).members.get_mut(side) = Some(agreement);
     }
 
     /// Whether a cluster's members had the same data at the last check; `None` if unknown.
     pub fn members_agree(&self, side: Side) -> Option<bool> {
-        match self.lock().members.get(side) {
+        match lock(&self.inner).members.get(side) {
             Some(Agreement::SingleMember | Agreement::Agree { .. }) => Some(true),
             Some(Agreement::Disagree { .. }) => Some(false),
             Some(Agreement::NotCompared(_)) | None => None,
@@ -145,7 +146,7 @@ impl StatusBoard {
     /// Stores and publishes a comparison's progress; `None` when it has ended.
     pub fn set_progress(&self, deep: bool, running: Option<Running>) {
         let running = {
-            let mut state = self.lock();
+            let mut state = lock(&self.inner);
             state.running[usize::from(deep)] = running;
             state.now_running()
         };
@@ -155,7 +156,7 @@ impl StatusBoard {
     /// Stores and publishes a finished comparison.
     pub fn record_result(&self, ended: FinishedComparison) -> CheckResult {
         let (result, latest) = {
-            let mut state = self.lock();
+            let mut state = lock(&self.inner);
             let result = state.history.add(ended).clone();
             (result, state.history.latest().cloned())
         };
@@ -166,7 +167,7 @@ impl StatusBoard {
 
     /// The whole state, as one JSON document.
     pub fn state(&self) -> String {
-        let state = self.lock();
+        let state = lock(&self.inner);
         let running = state.now_running();
         json(&State {
             version: env!("CARGO_PKG_VERSION"),
@@ -186,17 +187,12 @@ impl StatusBoard {
     }
 
     pub fn history<T>(&self, read: impl FnOnce(&History) -> T) -> T {
-        read(&self.lock().history)
+        read(&lock(&self.inner).history)
     }
 
     fn publish(&self, name: &'static str, data: &impl Serialize) {
         // Sending fails if no dashboard is open.
         let _ = self.events.send(Event { name, data: json(data).into() });
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BoardState> {
-        // Ignore poisoning: no code panics under this lock, and a half-written state would soon be replaced.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

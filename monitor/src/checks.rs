@@ -1,5 +1,5 @@
 //! Schedules periodic and on-demand comparisons. A caller gets a comparison that began after its request, so that it
-//! reflects all earlier writes. Callers that arrive during a comparison share the next one.
+//! reflects all earlier writes. Callers that arrive during a comparison share the next one, which is incremental if possible.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -135,7 +135,8 @@ impl Checks {
 
     /// Requests a full or deep comparison without waiting for it.
     pub fn begin(&self, deep: bool) {
-        self.workers[if deep { CheckMode::Values } else { CheckMode::Keys } as usize].request(true);
+        let worker = &self.workers[if deep { CheckMode::Values } else { CheckMode::Keys } as usize];
+        worker.request(worker.begun() + 1, true);
     }
 
     /// Runs a periodic comparison, and returns whether it produced a report.
@@ -144,12 +145,17 @@ impl Checks {
     }
 
     async fn outcome(&self, mode: CheckMode, awaited: bool) -> Option<CompletedCheck> {
-        let ask = |mode: CheckMode| {
-            let worker = &self.workers[mode as usize];
-            worker.outcome(worker.request(awaited))
-        };
-        match ask(mode).await {
-            None if mode == CheckMode::Incremental => ask(CheckMode::Keys).await,
+        let worker = &self.workers[mode as usize];
+        let checked = worker.outcome(worker.begun() + 1, awaited).await;
+        if checked.is_some() || mode != CheckMode::Incremental {
+            return checked;
+        }
+        // A running comparison of keys began too early for this caller, but may give the incremental one a baseline.
+        let keys = &self.workers[CheckMode::Keys as usize];
+        let running = keys.begun();
+        keys.outcome(running, awaited).await;
+        match worker.outcome(worker.begun() + 1, awaited).await {
+            None => keys.outcome(running + 1, awaited).await,
             checked => checked,
         }
     }
@@ -213,20 +219,23 @@ fn have_same_key_differences(one: Option<CompletedCheck>, other: Option<Complete
 }
 
 impl WorkerHandle {
-    /// Requests the next comparison and returns its sequence number.
-    fn request(&self, awaited: bool) -> u64 {
-        let mut next = 0;
-        self.sequence.send_modify(|sequence| {
-            next = sequence.begun + 1;
-            sequence.requested = next;
-            if awaited {
-                sequence.last_awaited_by_client = next;
-            }
-        });
-        next
+    fn begun(&self) -> u64 {
+        self.sequence.borrow().begun
     }
 
-    async fn outcome(&self, number: u64) -> Option<CompletedCheck> {
+    /// Requests the comparison with this sequence number, which may have begun already.
+    fn request(&self, number: u64, awaited: bool) {
+        self.sequence.send_modify(|sequence| {
+            sequence.requested = sequence.requested.max(number);
+            if awaited {
+                sequence.last_awaited_by_client = sequence.last_awaited_by_client.max(number);
+            }
+        });
+    }
+
+    /// Requests a comparison, and waits for its result or a later one.
+    async fn outcome(&self, number: u64, awaited: bool) -> Option<CompletedCheck> {
+        self.request(number, awaited);
         let mut ended = self.ended.clone();
         let outcome = ended.wait_for(|(ended, _)| *ended >= number).await.ok()?;
         outcome.1.clone()
@@ -351,5 +360,37 @@ fn log(before: &mut Option<(Consistency, u64, u64, u64)>, result: &CheckResult, 
     }
     for finding in report.into_iter().flat_map(CheckReport::differences).take(LOGGED_MAX) {
         info!(target: DETAIL, difference = finding.difference.name(), key = %finding.key, "differs");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn check_during_a_full_comparison_needs_another_only_without_a_baseline() {
+        for has_baseline in [true, false] {
+            let results = [(); 3].map(|()| watch::Sender::new((0, None)));
+            let handle = |ended| WorkerHandle { sequence: watch::Sender::default(), ended };
+            let checks = Checks { workers: results.each_ref().map(|results| handle(results.subscribe())) };
+            let [incremental, keys, _] = &checks.workers;
+            let result =
+                |id| Some(CompletedCheck { id, ended_ms: UnixMs::ZERO, report: Err(Arc::new(anyhow!("any"))) });
+            keys.sequence.send_modify(|sequence| sequence.begun = 1);
+            incremental.sequence.send_modify(|sequence| sequence.begun = 1);
+            results[0].send_replace((2, None));
+
+            let mut check = Box::pin(checks.check(CheckMode::Incremental));
+            assert!(check.as_mut().now_or_never().is_none());
+            assert_eq!(keys.sequence.borrow().last_awaited_by_client, 1);
+
+            results[1].send_replace((1, result(1)));
+            results[0].send_replace((3, result(2).filter(|_| has_baseline)));
+            let id = check.as_mut().now_or_never().flatten().map(|checked| checked.id);
+            assert_eq!(id, has_baseline.then_some(2));
+            assert_eq!(keys.sequence.borrow().requested, if has_baseline { 1 } else { 2 });
+        }
     }
 }

@@ -178,11 +178,13 @@ impl<'a> Session<'a> {
             }
             Action::Get(path) => self.get(path).await?,
             Action::BeginCheck => {
+                let mut events = open_events(self.monitor_port()?).await?;
                 let status = http::post(self.monitor_port()?, "/api/check", "", WAIT).await?.status;
                 ensure!(status == 202, "status {status}");
-                self.get("/check").await?;
+                await_event(&mut events, "running").await?;
+                await_event(&mut events, "result").await?;
             }
-            Action::OpenEvents => await_verdict_event(self.monitor_port()?).await?,
+            Action::OpenEvents => drop(open_events(self.monitor_port()?).await?),
             Action::Stop => {
                 for daemon in [self.monitor.take(), self.synchronizer.take()].into_iter().flatten() {
                     daemon.terminate(WAIT).await?;
@@ -374,11 +376,16 @@ async fn discover(server: &Server) -> Result<()> {
     Ok(())
 }
 
-/// The response never ends, so the harness's HTTP client cannot read it.
-async fn await_verdict_event(port: u16) -> Result<()> {
+/// Subscribes to the monitor's events, and reads them up to the verdict.
+async fn open_events(port: u16) -> Result<BufReader<TcpStream>> {
     let mut stream = BufReader::new(TcpStream::connect(("127.0.0.1", port)).await?);
     stream.write_all(b"GET /api/events HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n").await?;
+    await_event(&mut stream, "verdict").await?;
+    Ok(stream)
+}
+
+async fn await_event(stream: &mut BufReader<TcpStream>, name: &str) -> Result<()> {
     let mut lines = stream.lines();
-    while lines.next_line().await?.context("the events have ended")? != "event: verdict" {}
+    while lines.next_line().await?.context("the events have ended")?.strip_prefix("event: ") != Some(name) {}
     Ok(())
 }
