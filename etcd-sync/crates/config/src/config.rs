@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use common_etcd::Compression;
 use common_kms::{Encryption, EncryptionError};
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::logging::LogConfig;
@@ -12,14 +13,14 @@ use etcd_sync_core::link::site_names::SiteNames;
 use etcd_sync_core::scope::{Scope, ScopeConfig, ScopeError};
 
 use crate::api_servers::{self, ApiServers};
-use crate::args::GlobalArgs;
+use crate::args::{CompressionArg, GlobalArgs, RangeStreamArg};
 use crate::connection::Connection;
 use crate::environment::{service_host, state_folder};
 use crate::profiles_file;
 use crate::rules_file::RulesFile;
 
 /// The settings that all programs of a link have.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Config {
     /// The link's name. Its state is stored under `/etcd-sync/<link>/`.
     pub link: String,
@@ -75,16 +76,21 @@ impl Config {
         let rules_file = path.map(|path| RulesFile { path, flags, in_pod: service_host(environment).is_some() });
         let scope = rules_file.as_ref().map_or(Ok(scope), RulesFile::scope)?;
         let proxy = global.primary_proxy.proxy()?;
-        let primary = Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
-            .with_name(global.primary_name)
-            .with_compression(global.primary_compression)
-            .with_range_stream(global.range_stream)
-            .with_quota(global.quota_backend_bytes)
-            .with_proxy(proxy.clone());
-        let standby = Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?
-            .with_name(global.standby_name)
-            .with_range_stream(global.range_stream)
-            .with_quota(global.quota_backend_bytes);
+        let mut primary = Connection::new(Side::Primary, global.primary.into(), needs.primary, environment)?
+            .with_name(global.primary_name);
+        let mut standby = Connection::new(Side::Standby, global.standby.into(), needs.standby, environment)?
+            .with_name(global.standby_name);
+        primary.options.proxy = proxy.clone();
+        primary.options.compression = match global.primary_compression {
+            CompressionArg::Auto => Compression::Auto,
+            CompressionArg::Gzip => Compression::Gzip,
+            CompressionArg::None => Compression::None,
+        };
+        let quota_bytes = global.quota_backend_bytes.and_then(|bytes| i64::try_from(bytes).ok());
+        for options in [&mut primary.options, &mut standby.options] {
+            options.range_stream = global.range_stream == RangeStreamArg::Auto;
+            options.quota_bytes = quota_bytes.filter(|bytes| *bytes > 0);
+        }
         let state_folder = state_folder(environment);
         Ok(Config {
             primary: primary.with_known_members(state_folder.as_deref(), &standby, &global.link),
@@ -135,7 +141,7 @@ impl Config {
         if direction == self.direction {
             return self;
         }
-        std::mem::swap(&mut self.primary.compression, &mut self.standby.compression);
+        std::mem::swap(&mut self.primary.options.compression, &mut self.standby.options.compression);
         self.reversed()
     }
 

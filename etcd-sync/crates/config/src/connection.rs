@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use common_etcd::{Auth, Compression, Etcd, MemberRecord, Options, TlsFiles};
+use common_etcd::{Auth, Etcd, Options, TlsFiles};
 use common_net::Proxy;
 use common_runtime::config::{ConfigError, Environment};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::StateKeys;
 
-use crate::args::{CompressionArg, ConnectionArgs, RangeStreamArg};
+use crate::args::ConnectionArgs;
 use crate::environment::ETCDCTL_ENDPOINTS;
 use crate::member_file::MemberFile;
 use crate::member_record::KnownMembers;
@@ -22,19 +22,8 @@ pub struct Connection {
     /// The side whose flags describe this cluster.
     flag_side: Side,
     name: Option<String>,
-    flags: ConnectionArgs,
-    pub(crate) compression: Compression,
-    range_stream: bool,
-    quota_bytes: Option<u64>,
-    proxy: Option<Proxy>,
-    member_record: Option<Arc<dyn MemberRecord>>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub struct ConnectionFiles<'a> {
-    pub cacert: Option<&'a Path>,
-    pub cert: Option<&'a Path>,
-    pub key: Option<&'a Path>,
+    /// The client's settings, except for the labels, which depend on the other fields.
+    pub(crate) options: Options,
 }
 
 impl Connection {
@@ -66,59 +55,35 @@ impl Connection {
                 _ => {}
             }
         }
-        Ok(Connection {
-            side,
-            flag_side: side,
-            name: None,
-            flags,
-            compression: Compression::None,
-            range_stream: true,
-            quota_bytes: None,
-            proxy: None,
-            member_record: None,
-        })
+        let ConnectionArgs { endpoints, cacert, cert, key, user, password_file, server_name } = flags;
+        let options = Options {
+            tls: (cacert.is_some() || cert.is_some()).then_some(TlsFiles { ca: cacert, cert, key }),
+            auth: user.zip(password_file).map(|(user, password_file)| Auth { user, password_file }),
+            server_name,
+            ..options(side, endpoints)
+        };
+        Ok(Connection { side, flag_side: side, name: None, options })
     }
 
     pub(crate) fn with_name(self, name: Option<String>) -> Connection {
         Connection { name, ..self }
     }
 
-    pub(crate) fn with_compression(self, wanted: CompressionArg) -> Connection {
-        let compression = match wanted {
-            CompressionArg::Auto => Compression::Auto,
-            CompressionArg::Gzip => Compression::Gzip,
-            CompressionArg::None => Compression::None,
-        };
-        Connection { compression, ..self }
-    }
-
-    pub(crate) fn with_range_stream(self, wanted: RangeStreamArg) -> Connection {
-        Connection { range_stream: wanted == RangeStreamArg::Auto, ..self }
-    }
-
-    pub(crate) fn with_quota(self, quota_bytes: Option<u64>) -> Connection {
-        Connection { quota_bytes, ..self }
-    }
-
-    pub(crate) fn with_proxy(self, proxy: Option<Proxy>) -> Connection {
-        Connection { proxy, ..self }
-    }
-
     /// Lets clients find the other members in `state_folder`, and in the record that `peer` has for `link`.
     pub(crate) fn with_known_members(&self, state_folder: Option<&Path>, peer: &Connection, link: &str) -> Connection {
         // Behind proxies, the same endpoints may belong to several clusters.
-        let folder = state_folder.filter(|_| self.proxy.is_none());
+        let folder = state_folder.filter(|_| self.proxy().is_none());
         let known = KnownMembers {
             file: folder.map(|folder| MemberFile::new(folder, self.endpoints())),
             peer: peer.options(),
             keys: StateKeys::new(link),
             endpoints: self.endpoints().to_vec(),
         };
-        Connection { member_record: Some(Arc::new(known)), ..self.clone() }
+        Connection { options: Options { member_record: Some(Arc::new(known)), ..self.options() }, ..self.clone() }
     }
 
     pub fn proxy(&self) -> Option<&Proxy> {
-        self.proxy.as_ref()
+        self.options.proxy.as_ref()
     }
 
     /// The same cluster on the other side of a link.
@@ -127,23 +92,19 @@ impl Connection {
     }
 
     /// The same cluster, with these files instead of those that the flags name.
-    pub fn with_files(&self, files: ConnectionFiles<'_>) -> Connection {
-        let [cacert, cert, key] = [files.cacert, files.cert, files.key].map(|file| file.map(Path::to_owned));
-        Connection { flags: ConnectionArgs { cacert, cert, key, ..self.flags.clone() }, ..self.clone() }
+    pub fn with_files(&self, files: TlsFiles) -> Connection {
+        Connection { options: Options { tls: Some(files), ..self.options() }, ..self.clone() }
     }
 
     /// The same credentials at another endpoint.
     pub fn at(&self, endpoint: &str) -> Connection {
-        Connection {
-            flags: ConnectionArgs { endpoints: vec![endpoint.to_owned()], ..self.flags.clone() },
-            member_record: None,
-            ..self.clone()
-        }
+        let options = Options { endpoints: vec![endpoint.to_owned()], member_record: None, ..self.options() };
+        Connection { options, ..self.clone() }
     }
 
     /// The endpoints, as they were given.
     pub fn endpoints(&self) -> &[String] {
-        &self.flags.endpoints
+        &self.options.endpoints
     }
 
     pub fn name(&self) -> Option<&str> {
@@ -152,30 +113,11 @@ impl Connection {
 
     /// The cluster as messages call it: by its name, or else by its first endpoint.
     pub fn label(&self) -> String {
-        self.name.as_ref().or(self.flags.endpoints.first()).cloned().unwrap_or_default()
+        self.name.as_ref().or(self.options.endpoints.first()).cloned().unwrap_or_default()
     }
 
     pub fn options(&self) -> Options {
-        let ConnectionArgs { endpoints, cacert, cert, key, user, password_file, server_name } = self.flags.clone();
-        let mut options = options(self.side, endpoints);
-        options.labels = labels(self.side, self.flag_side, self.name());
-        if cacert.is_some() || cert.is_some() {
-            options.tls = Some(TlsFiles { ca: cacert, cert, key });
-        }
-        options.auth = user.zip(password_file).map(|(user, password_file)| Auth { user, password_file });
-        options.server_name = server_name;
-        options.compression = self.compression;
-        options.range_stream = self.range_stream;
-        options.quota_bytes = self.quota_bytes.and_then(|bytes| i64::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
-        options.proxy = self.proxy.clone();
-        options.member_record = self.member_record.clone();
-        options
-    }
-
-    /// The files that the flags name.
-    pub fn files(&self) -> ConnectionFiles<'_> {
-        let ConnectionArgs { cacert, cert, key, .. } = &self.flags;
-        ConnectionFiles { cacert: cacert.as_deref(), cert: cert.as_deref(), key: key.as_deref() }
+        Options { labels: labels(self.side, self.flag_side, self.name()), ..self.options.clone() }
     }
 
     /// Creates a client, without connecting.

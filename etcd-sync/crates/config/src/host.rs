@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::address;
 
-use crate::args::{ConnectionArgs, GlobalArgs};
+use crate::args::GlobalArgs;
 use crate::environment::{self, variable};
 
 /// The configuration of a host: of the packaged services, and of every command that is given no endpoints.
@@ -68,6 +68,5 @@ pub fn report_invalid_settings(error: &ConfigError) -> ExitCode {
 }
 
 fn has_endpoint_source(global: &GlobalArgs) -> bool {
-    let clusters: [ConnectionArgs; 2] = [global.primary.clone().into(), global.standby.clone().into()];
-    global.config.is_some() || clusters.iter().any(|cluster| !cluster.endpoints.is_empty())
+    global.config.is_some() || !global.primary.endpoints.is_empty() || !global.standby.endpoints.is_empty()
 }

@@ -23,7 +23,7 @@ mod sources;
 
 pub use api_servers::ApiServers;
 pub use config::{Config, NeedsEtcd};
-pub use connection::{Connection, ConnectionFiles};
+pub use connection::Connection;
 pub use file_keys::FILE_KEYS;
 pub use options::options;
 pub use rules_file::RulesFile;

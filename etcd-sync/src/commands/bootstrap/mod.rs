@@ -12,6 +12,7 @@ mod pod_commands;
 mod secrets;
 
 use anyhow::{Context, Error, Result};
+use common_kube::Cluster;
 use common_runtime::clock::now_ms;
 use common_text::style::Tone;
 use etcd_sync_config::Config;
@@ -177,6 +178,11 @@ async fn other_link(pair: &Pair) -> Result<Option<String>> {
         }
     }
     Ok(None)
+}
+
+/// The API server of the cluster in which the hook runs.
+async fn own_cluster(config: &Config) -> Result<Cluster> {
+    config.api_servers.for_pod().standby_cluster().await?.context("no API server is configured for this cluster")
 }
 
 fn print_warning(text: &str) {

@@ -14,8 +14,8 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 use zeroize::Zeroizing;
 
 use super::flags::BootstrapArgs;
-use super::print_warning;
 use super::secrets::{Content, WriteOutcome, write};
+use super::{own_cluster, print_warning};
 use crate::output::{CommandOutcome, print};
 
 /// The EncryptionConfiguration for a cluster without encryption, because the pods always need a file.
@@ -51,11 +51,11 @@ pub async fn store<'a>(config: &Config, options: &'a BootstrapArgs) -> Result<Ve
 
 /// Copies this node's etcd certificates into a Secret. Returns whether etcd-sync manages that Secret.
 async fn standby_secret(config: &Config, options: &BootstrapArgs, secret: &str) -> Result<bool> {
-    let files = config.standby.files();
+    let files = config.standby.options().tls.unwrap_or_default();
     let files = vec![
-        ("ca.crt", files.cacert, "--standby-cacert"),
-        ("tls.crt", files.cert, "--standby-cert"),
-        ("tls.key", files.key, "--standby-key"),
+        ("ca.crt", files.ca.as_deref(), "--standby-cacert"),
+        ("tls.crt", files.cert.as_deref(), "--standby-cert"),
+        ("tls.key", files.key.as_deref(), "--standby-key"),
     ];
     let content = read(secret, files)?;
     let new = content.clone();
@@ -170,8 +170,7 @@ async fn put(
              POD_NAMESPACE set"
         );
     };
-    let cluster =
-        config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
+    let cluster = own_cluster(config).await?;
     let written = write(&cluster, namespace, (secret, "Opaque"), content, keeps_existing).await?;
     print(&format!("Secret {namespace}/{secret}: {written}\n"));
     Ok(written != WriteOutcome::Foreign)

@@ -82,8 +82,7 @@ pub async fn clear(config: &Config, namespace: &str) -> Result<()> {
 }
 
 async fn with_cluster(config: &Config, work: impl AsyncFnOnce(&Cluster) -> Result<(), Error>) -> Result<()> {
-    let cluster = config.api_servers.for_pod().standby_cluster().await?;
-    let cluster = cluster.context("no API server is configured for this cluster")?;
+    let cluster = super::own_cluster(config).await?;
     Ok(tokio::time::timeout(TIMEOUT, work(&cluster)).await.context("this cluster's API server is too slow")??)
 }
 

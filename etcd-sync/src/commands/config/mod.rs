@@ -26,7 +26,7 @@ use self::plan::{
     ConfigRefusal, ConfigReport, FileStatus, Files, Object, Omitted, Settings, environment, sources, yaml,
 };
 use crate::output::private_file::replace;
-use crate::output::{self, CommandOutcome, Ending, refuse};
+use crate::output::{CommandOutcome, Ending, refuse};
 
 /// The name of the console's Deployment and ConfigMap.
 const CONSOLE: &str = "etcd-sync-console";
@@ -49,16 +49,6 @@ pub async fn run(config: Config, options: InstalledArgs) -> Result<Ending> {
     let (settings, omitted) = pod.settings(&cluster, &folder).await?;
     let report = pod.write(&folder, &settings, omitted)?;
     Ok(Ending::new(report, Ok(CommandOutcome::Success)))
-}
-
-impl output::CommandReport for ConfigReport {
-    fn text(&self) -> String {
-        ConfigReport::text(self)
-    }
-
-    fn json(&self) -> Value {
-        ConfigReport::json(self)
-    }
 }
 
 /// The pod template of a Deployment, and its mounted files.

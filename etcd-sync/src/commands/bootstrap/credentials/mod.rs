@@ -10,14 +10,14 @@ pub mod sign;
 mod token;
 
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Error, Result, bail};
+use common_etcd::TlsFiles;
 use common_kube::{Cluster, Error as ClusterError};
 use common_runtime::clock::now_ms;
 use common_runtime::pem;
 use common_text::causes;
-use etcd_sync_config::{Config, Connection, ConnectionFiles, certificates};
+use etcd_sync_config::{Config, Connection, certificates};
 use etcd_sync_core::distribution::Distribution;
 use rcgen::KeyPair;
 use zeroize::Zeroizing;
@@ -28,7 +28,7 @@ use super::plan::Link;
 use super::secrets::{self, StoredSecret, TlsPair, WriteOutcome};
 use crate::checks::liveness::{PRIMARY_TIMEOUT, probe_etcd};
 use crate::commands::bootstrap::flags::BootstrapArgs;
-use crate::commands::bootstrap::print_warning;
+use crate::commands::bootstrap::{own_cluster, print_warning};
 use crate::output::{print, private_file, refuse};
 
 /// The PEM credentials of a client of the primary's etcd.
@@ -71,11 +71,10 @@ pub async fn prepare(config: &mut Config, options: &BootstrapArgs, link: Option<
     let mut pending = PendingCredentials::default();
     let Some(names) = &options.primary_secrets() else { return Ok(pending) };
     let SecretNames { namespace, ca, client } = names;
-    let standby =
-        config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
+    let standby = own_cluster(config).await?;
     let ca_secret = secrets::read(&standby, namespace, ca).await?;
     let client_secret = secrets::read(&standby, namespace, client).await?;
-    let now_s = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs())?;
+    let now_s = now_ms().seconds().cast_signed();
     let expiry_s = client_secret.as_ref().map(|found| expiry(found).unwrap_or_default());
     let is_due = expiry_s.is_none_or(|expiry_s| needs_renewal(expiry_s, now_s));
     if let (Some(ca_secret), Some(client_secret)) = (&ca_secret, &client_secret) {
@@ -129,8 +128,7 @@ impl PendingCredentials {
     pub async fn store(self, config: &Config, options: &BootstrapArgs) -> Result<()> {
         token::store(config, options, self.api_server_ca).await?;
         let (Some(created), Some(names)) = (self.etcd, options.primary_secrets()) else { return Ok(()) };
-        let standby =
-            config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
+        let standby = own_cluster(config).await?;
         if let Some(authority) = &created.authority
             && is_served(&standby).await?
             && issued::issue(&standby, &names, authority).await?
@@ -227,10 +225,7 @@ async fn verify_api_server(
 fn connection(config: &Config, created: &Identity, name: &str) -> Result<Connection> {
     let [ca, cert, key] = [("ca.crt", &created.ca), ("crt", &created.cert), ("key", &*created.key)]
         .map(|(end, text)| write_temp_file(&format!("{name}.{end}"), text.as_bytes()));
-    let ca = ca?;
-    let cert = cert?;
-    let key = key?;
-    Ok(config.primary.with_files(ConnectionFiles { cacert: Some(&ca), cert: Some(&cert), key: Some(&key) }))
+    Ok(config.primary.with_files(TlsFiles { ca: Some(ca?), cert: Some(cert?), key: Some(key?) }))
 }
 
 /// Writes a private temporary file. In the chart's pod, the directory is in memory.

@@ -7,7 +7,7 @@ use common_runtime::input::{CONFIG_BYTES_MAX, read_bytes};
 use etcd_sync_config::Config;
 
 use crate::commands::bootstrap::flags::BootstrapArgs;
-use crate::commands::bootstrap::secrets;
+use crate::commands::bootstrap::{own_cluster, secrets};
 use crate::output::print;
 
 /// Stores a token that was given as a chart value, and a fetched CA. It never removes a CA.
@@ -26,8 +26,7 @@ pub async fn store(config: &Config, options: &BootstrapArgs, fetched_ca: Option<
         return Ok(());
     }
     let keys = Vec::from_iter(files.keys().cloned()).join(" and ");
-    let standby =
-        config.api_servers.standby_cluster().await?.context("no API server is configured for this cluster")?;
+    let standby = own_cluster(config).await?;
     let written = secrets::merge(&standby, namespace, secret, files).await?;
     print(&format!("Secret {namespace}/{secret}, {keys}: {written}\n"));
     Ok(())

@@ -5,6 +5,7 @@ use etcd_sync_core::named_enum;
 use serde_json::{Value, json};
 
 use super::Omitted;
+use crate::output::CommandReport;
 use crate::output::text::paragraph;
 
 named_enum! {
@@ -35,8 +36,8 @@ pub struct ConfigReport {
     pub expiry: Option<i64>,
 }
 
-impl ConfigReport {
-    pub fn text(&self) -> String {
+impl CommandReport for ConfigReport {
+    fn text(&self) -> String {
         let ConfigReport { namespace, deployment, config, .. } = self;
         let mut text = format!("Generated from the Deployment {deployment} in the namespace {namespace}:\n");
         for (path, status) in &self.files {
@@ -63,7 +64,7 @@ impl ConfigReport {
         text + &format!("\nNext: etcd-sync preflight --config {config}\n")
     }
 
-    pub fn json(&self) -> Value {
+    fn json(&self) -> Value {
         let files = self.files.iter().map(|(path, status)| json!({"path": path, "state": status.name()}));
         json!({
             "namespace": self.namespace,

@@ -1,6 +1,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::output::CommandReport;
 
 /// The console's pod template, as the chart renders it without configured endpoints.
 fn template() -> Value {
