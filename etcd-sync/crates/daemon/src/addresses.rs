@@ -1,21 +1,17 @@
 //! Keeps the record of the primary's addresses current throughout a term, also while replication is paused.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::Error;
-use common_kms::Encryption;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::Sides;
-use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::cluster::api_servers;
-use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::addresses::AddressRecord;
 use etcd_sync_pair::record::role::role;
 use tokio::time::sleep;
 use tracing::debug;
 
-use crate::quota::QuotaReserve;
+use crate::context::TaskContext;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The interval until the first session has created the record.
@@ -23,20 +19,12 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(500);
 /// The number of these short intervals.
 const FIRST_ROUNDS: u32 = 20;
 
-pub(super) struct AddressRecorder {
-    pub pair: Pair,
-    pub endpoints: Sides<Vec<String>>,
-    pub scope: Arc<Scope>,
-    pub encryption: Encryption,
-    pub quota: QuotaReserve,
-}
-
-impl AddressRecorder {
+impl TaskContext {
     /// Runs until it is dropped.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn record_addresses(mut self, endpoints: Sides<Vec<String>>) {
         let mut short_rounds = 0..FIRST_ROUNDS;
         loop {
-            let is_recorded = self.update().await.unwrap_or_else(|error| {
+            let is_recorded = self.update_addresses(&endpoints).await.unwrap_or_else(|error| {
                 debug!(%error, "cannot record the primary's members yet");
                 true
             });
@@ -45,13 +33,15 @@ impl AddressRecorder {
     }
 
     /// Returns whether there is a record.
-    async fn update(&mut self) -> Result<bool, Error> {
+    async fn update_addresses(&mut self, endpoints: &Sides<Vec<String>>) -> Result<bool, Error> {
         // A client accepts only the first cluster that it sees, and the primary may have been rebuilt.
         if self.pair.primary.replaced().is_some() {
             self.pair.primary = self.pair.primary.renewed()?;
         }
-        let Some(record) = AddressRecord::read(&self.pair).await? else { return self.update_demoted().await };
-        if let Some(mut current) = record.refreshed(&self.endpoints.primary).await? {
+        let Some(record) = AddressRecord::read(&self.pair).await? else {
+            return self.update_demoted(&endpoints.standby).await;
+        };
+        if let Some(mut current) = record.refreshed(&endpoints.primary).await? {
             // The scope may have changed to plain keys.
             current.has_had_api_server &= self.scope.kubernetes_prefixes().next().is_some();
             if !current.has_had_api_server {
@@ -67,13 +57,13 @@ impl AddressRecorder {
     }
 
     /// After a switchover, the demoted cluster has the record, for `undo --reclaim`.
-    async fn update_demoted(&self) -> Result<bool, Error> {
+    async fn update_demoted(&self, endpoints: &[String]) -> Result<bool, Error> {
         if role(&self.pair.standby).await? != Role::Primary {
             return Ok(false);
         }
         let reversed = self.pair.reversed();
         if let Some(record) = AddressRecord::read(&reversed).await?.filter(AddressRecord::is_in_demoted_cluster) {
-            record.add_members(&self.endpoints.standby).await?;
+            record.add_members(endpoints).await?;
         }
         Ok(true)
     }

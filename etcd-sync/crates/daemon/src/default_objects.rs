@@ -10,15 +10,14 @@ use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue};
 use etcd_sync_core::link::default_namespace::{
     DEFAULT_NAMESPACE, DefaultObjects, built_in_directories, is_undecided, may_be_application,
 };
-use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
 use etcd_sync_pair::cluster::read::Scan;
-use etcd_sync_pair::pair::Pair;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
+use crate::context::TaskContext;
 use crate::record::store;
 
 const KEYS_PAGE: i64 = 5_000;
@@ -55,7 +54,7 @@ impl DefaultObjectTracker {
     }
 
     /// Keeps the record up to date until it is dropped.
-    pub(super) async fn record(self, pair: Pair, encryption: Encryption, fence: Fence) {
+    pub(super) async fn record(self, TaskContext { pair, encryption, fence, .. }: TaskContext) {
         while self.scope.has_kubernetes() {
             let began = Instant::now();
             let update = async {

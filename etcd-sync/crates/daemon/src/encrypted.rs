@@ -77,7 +77,7 @@ impl Daemon {
 
     /// Reloads `--encryption-config` if the file has changed.
     pub(super) fn renew_encryption(&mut self) -> Result<(), EncryptionError> {
-        if let Some(renewed) = self.encryption.reload_if_changed(self.encryption_config.as_deref())? {
+        if let Some(renewed) = self.encryption.reload_if_changed(self.config.encryption_config.as_deref())? {
             info!("reloaded the changed --encryption-config file");
             self.encryption = renewed;
             self.guard_task_has_old_keys = true;

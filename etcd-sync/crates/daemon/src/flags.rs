@@ -63,6 +63,8 @@ pub struct RunConfig {
     pub ready_lag: Duration,
     /// Continue without proof that the standby can decrypt the primary's values.
     pub allow_unproved_encryption: bool,
+    /// The synchronizer ends with the command that runs it.
+    pub is_embedded: bool,
     pub settings: SynchronizerArgs,
 }
 
@@ -76,6 +78,7 @@ impl RunConfig {
             lease: lease(args.lease, environment),
             ready_lag: args.ready_lag,
             allow_unproved_encryption: args.allow_unproved_encryption,
+            is_embedded: false,
             settings: args.settings,
         }
     }
@@ -89,6 +92,7 @@ impl RunConfig {
             lease: None,
             ready_lag: Duration::MAX,
             allow_unproved_encryption,
+            is_embedded: true,
             settings,
         }
     }

@@ -1,8 +1,9 @@
 //! The state of this replica and the link, for `/readyz`, `/metrics`, the progress display and the log.
 
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use common_runtime::lock;
 use etcd_sync_core::link::paused::Paused;
 use etcd_sync_core::link::state::{Phase, STALLED_MS};
 use etcd_sync_core::revision::PrimaryRevision;
@@ -74,7 +75,7 @@ impl Health {
     }
 
     pub fn set_role(&self, role: Role) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.role = role;
         state.last_progress.reset(self.began.elapsed());
         if role != Role::Leader {
@@ -90,7 +91,7 @@ impl Health {
     }
 
     pub fn set_paused(&self, reason: Option<(&'static str, String)>) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         if state.paused.is_some() {
             state.last_progress.reset(self.began.elapsed());
         }
@@ -109,14 +110,14 @@ impl Health {
 
     /// Records that this cluster serves users and the other is its standby. Returns the previous state.
     pub fn set_serving(&self) -> bool {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.paused = None;
         std::mem::replace(&mut state.is_serving_users, true)
     }
 
     /// Adds the last session's counters to the totals, and resets them.
     pub fn begin_session(&self) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.is_serving_users = false;
         state.last_progress.on_session();
         let current = std::mem::take(&mut state.current);
@@ -124,7 +125,7 @@ impl Health {
     }
 
     pub fn update_session(&self, session: &Session) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let checkpoint = session.checkpoint();
         let stats = session.stats();
         state.phase = Some(checkpoint.phase);
@@ -149,30 +150,30 @@ impl Health {
 
     /// Records that a copy has finished a read or a commit.
     pub fn note_copy_request(&self) {
-        self.lock().last_progress.on_copy_request(self.began.elapsed());
+        lock(&self.state).last_progress.on_copy_request(self.began.elapsed());
     }
 
     /// Records the primary's current revision.
     pub fn update_head(&self, revision: PrimaryRevision) {
         let now = self.began.elapsed();
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.lag.record_head(now, revision);
         state.last_contact = now;
     }
 
     /// The time since the last reading of the primary's revision, or else since the start.
     pub fn contact_age(&self) -> Duration {
-        self.began.elapsed().saturating_sub(self.lock().last_contact)
+        self.began.elapsed().saturating_sub(lock(&self.state).last_contact)
     }
 
     /// Whether a backlog or a copy has made no progress for [`STALLED_MS`].
     pub fn is_stalled(&self) -> bool {
-        self.lock().last_progress.age(self.began.elapsed()) > Duration::from_millis(STALLED_MS)
+        lock(&self.state).last_progress.age(self.began.elapsed()) > Duration::from_millis(STALLED_MS)
     }
 
     /// Records the primary's compact revision, or `None` if it cannot be read.
     pub fn update_headroom(&self, compacted: Option<PrimaryRevision>) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.headroom_known = compacted.is_some();
         if let Some(compacted) = compacted {
             state.compacted = compacted;
@@ -186,7 +187,7 @@ impl Health {
 
     /// The message of `/readyz`, as an error if the replica is not ready. With `allow_copy`, a running copy is ready.
     pub fn readiness(&self, allow_copy: bool) -> Result<String, String> {
-        let state = self.lock();
+        let state = lock(&self.state);
         match state.readiness(self.lag(&state), self.ready_lag) {
             Err(how) if allow_copy && state.paused.is_none() && state.has_copy() => Ok(how),
             readiness => readiness,
@@ -194,17 +195,12 @@ impl Health {
     }
 
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        read(&self.lock())
+        read(&lock(&self.state))
     }
 
     /// Changes a field on which no other one depends.
     pub fn set<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        change(&mut self.lock())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Ignore poisoning: no code panics under this lock, and a half-written gauge would do no harm.
-        self.state.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        change(&mut lock(&self.state))
     }
 }
 

@@ -3,13 +3,13 @@
 //! A listing makes etcd read all values. So the keys are listed once, and then follow the session's watch.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use common_etcd::{Error, WatchMessage};
+use common_runtime::lock;
 use etcd_sync_core::etcd::kv::{Event, Revision};
-use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_pair::cluster::listing::{LEASED_KEYS_MAX, leased_keys};
@@ -18,6 +18,7 @@ use futures_util::TryStreamExt;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
+use crate::context::TaskContext;
 use crate::record::store;
 
 /// Minimum time between two writes of the record.
@@ -59,14 +60,14 @@ impl LeasedKeyTracker {
 
     /// Notes a new watch of the primary. The keys are listed if it does not continue an earlier one.
     pub(super) fn on_watch(&self, from: Revision) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.needs_listing |= state.watched.is_none_or(|watched| from > watched + 1);
         state.watched = Some(from - 1);
     }
 
     /// Applies a message of the primary's watch.
     pub(super) fn on_message(&self, message: &WatchMessage) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let events = match message {
             WatchMessage::Progress { revision } => return state.watched = state.watched.max(Some(*revision)),
             WatchMessage::Events { events, .. } => events,
@@ -81,25 +82,25 @@ impl LeasedKeyTracker {
     }
 
     /// Keeps the record up to date until it is dropped. Returns at once if the scope has no plain keys.
-    pub(super) async fn record(self, pair: Pair, fence: Fence) {
+    pub(super) async fn record(self, TaskContext { pair, fence, .. }: TaskContext) {
         if self.scope.plain_prefixes().next().is_none() {
             return;
         }
-        while self.lock().watched.is_none() {
+        while lock(&self.state).watched.is_none() {
             sleep(START_POLL).await;
         }
         let mut recorded = LeasedKeys::default();
         loop {
             let began = Instant::now();
-            if self.lock().begin_listing()
+            if lock(&self.state).begin_listing()
                 && let Err(error) = self.list(&pair).await
             {
                 debug!(%error, "cannot list the primary's leased keys");
-                self.lock().needs_listing = true;
+                lock(&self.state).needs_listing = true;
                 sleep((RETRY_FACTOR * began.elapsed()).clamp(INTERVAL, RETRY_DELAY_MAX)).await;
                 continue;
             }
-            let found = LeasedKeys::of(self.lock().keys.keys());
+            let found = LeasedKeys::of(lock(&self.state).keys.keys());
             // The last keys stay when their leases expire. An application that has lost its etcd may still act as their
             // holder.
             if !found.is_empty() && found != recorded {
@@ -115,22 +116,18 @@ impl LeasedKeyTracker {
     /// Adds the keys that got their lease before the watch began.
     async fn list(&self, pair: &Pair) -> Result<(), Error> {
         let listed = leased_keys(&pair.primary, &self.scope, self.scope.plain_ranges()).await?;
-        self.lock().is_truncated |= listed.len() >= LEASED_KEYS_MAX;
-        listed.iter().for_each(|key| self.lock().insert(key, Origin::Listing));
+        lock(&self.state).is_truncated |= listed.len() >= LEASED_KEYS_MAX;
+        listed.iter().for_each(|key| lock(&self.state).insert(key, Origin::Listing));
         // The watch may have shown the end of a key before the key was added, so read each one again.
         let mut current = pair.primary.get_many(listed.clone(), 0);
         for key in &listed {
             let is_leased = current.try_next().await?.flatten().is_some_and(|kv| self.scope.is_leased_plain_key(&kv));
-            let mut state = self.lock();
+            let mut state = lock(&self.state);
             if !is_leased && state.keys.get(key) == Some(&Origin::Listing) {
                 state.keys.remove(key);
             }
         }
         Ok(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -8,6 +8,7 @@ mod approval;
 mod brake;
 mod condition;
 mod contact;
+mod context;
 mod default_objects;
 mod direction;
 mod drive;
@@ -45,7 +46,6 @@ mod versions;
 mod watch;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ use common_kube::lease::LeaderLease;
 use common_runtime::Shutdown;
 use common_runtime::retry::Backoff;
 use etcd_sync_config::certificates::CertificateFiles;
-use etcd_sync_config::{ApiServers, Config, Connection};
+use etcd_sync_config::{ApiServers, Config};
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::format::ELECTION_SUFFIX;
@@ -95,22 +95,20 @@ const RETRY_MAX: Duration = Duration::from_secs(5);
 const RESIGN_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct Daemon {
+    config: Config,
     keys: StateKeys,
     scope: Arc<Scope>,
     session: SessionConfig,
     run: RunConfig,
     /// The primary's client, which each session replaces.
     primary: Etcd,
-    primary_connection: Connection,
     /// The names that this replica stores while it leads.
     site_names: SiteNames,
     standby: Etcd,
-    standby_endpoints: Vec<String>,
     api_servers: ApiServers,
     /// The Kubernetes Lease that names the leader.
     lease: Option<LeaderLease>,
-    encryption_config: Option<PathBuf>,
-    /// The last loaded contents of `encryption_config`.
+    /// The last loaded contents of `--encryption-config`.
     encryption: Encryption,
     /// Warnings of the last preflight, so that each is logged once.
     logged_warnings: BTreeSet<String>,
@@ -127,12 +125,8 @@ struct Daemon {
     quota: QuotaReserve,
     checks: CopyChecks,
     prober: Prober,
-    /// See [`Config::reviewed`].
-    reviewed: Vec<String>,
     /// When the clusters may next be compared to release the brake.
     brake_check_due: Instant,
-    /// `--follow-roles` has reversed the link.
-    is_reversed: bool,
     undo_feed: Arc<undo_log::Feed>,
     /// The task that keeps the guards during a term of leadership.
     guard_task: JoinSet<()>,
@@ -236,18 +230,16 @@ fn new_daemon(
     // An unresponsive member must not block startup or shutdown.
     tokio::spawn(versions::log_member_warnings(primary.clone(), standby.clone()));
     Ok(Daemon {
+        config: config.clone(),
         keys: StateKeys::new(&config.link),
         scope: Arc::clone(&config.scope),
         session,
         run,
         primary,
-        primary_connection: config.primary.clone(),
         site_names: config.names(),
         standby,
-        standby_endpoints: config.standby.endpoints().to_vec(),
         api_servers: config.api_servers.for_daemon(),
         lease: None,
-        encryption_config: config.encryption_config.clone(),
         encryption,
         logged_warnings: BTreeSet::new(),
         health,
@@ -260,9 +252,7 @@ fn new_daemon(
         quota,
         checks,
         prober: Prober::default(),
-        reviewed: config.reviewed.clone(),
         brake_check_due: Instant::now(),
-        is_reversed: config.is_reversed_by_roles(),
         undo_feed: Arc::default(),
         guard_task: JoinSet::new(),
         guard_task_has_old_keys: false,

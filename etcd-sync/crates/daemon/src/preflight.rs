@@ -32,7 +32,7 @@ impl Daemon {
         let clients = Clients { primary, standby, scope, api_servers, encryption, keys, is_first_sync: first };
         self.prober.add_test_secret(clients, &mut seen).await;
         let mut findings = (self.checks)(&seen);
-        apply_reviews(&mut findings, &self.reviewed);
+        apply_reviews(&mut findings, &self.config.reviewed);
         let warned = findings.iter().filter(|finding| finding.level == Level::Warn);
         // Skip the warnings about etcd versions, because they were logged at startup.
         let warned = warned.filter(|finding| finding.check != Check::EtcdVersions);

@@ -7,13 +7,12 @@ mod position;
 mod write;
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use self::error::RepairError;
+use crate::context::TaskContext;
 use bytes::Bytes;
 use common_etcd::{Etcd, Watch, WatchError, WatchMessage};
-use common_kms::Encryption;
 use common_runtime::retry;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
@@ -21,7 +20,6 @@ use etcd_sync_core::link::foreign::{Damage, DamageKind};
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::Scope;
 use etcd_sync_model::damage::{ChangeTracker, Damaged};
 use etcd_sync_model::recovery::object;
 use etcd_sync_pair::damage::{History, ScannedHistory};
@@ -34,7 +32,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
 use self::position::PositionRecorder;
-use crate::quota::QuotaReserve;
 
 pub use self::write::repair_keys;
 
@@ -54,13 +51,6 @@ pub(super) struct InheritedWatch {
     pub(super) watch: Watch,
     /// The session has read the watch up to this revision, and has recorded the damage in it.
     pub(super) examined: StandbyRevision,
-}
-
-pub(super) struct Repair {
-    pub(super) pair: Pair,
-    pub(super) scope: Arc<Scope>,
-    pub(super) encryption: Encryption,
-    pub(super) quota: QuotaReserve,
 }
 
 /// A damaged key, and the time at which its repair is due.
@@ -97,16 +87,17 @@ struct RepairState<'a> {
     probe_failed_at: Option<Instant>,
 }
 
-impl Repair {
-    /// Repairs continuously. Returns only if the cluster is not a standby, or has no completed copy.
-    pub(super) async fn run(self, mut inherited: Option<InheritedWatch>) {
-        while let Err(error) = self.follow(&mut inherited).await {
+impl TaskContext {
+    /// Repairs continuously after `delay`. Returns only if the cluster is not a standby, or has no completed copy.
+    pub(super) async fn repair(self, mut inherited: Option<InheritedWatch>, delay: Duration) {
+        sleep(delay).await;
+        while let Err(error) = self.follow_damage(&mut inherited).await {
             warn!(error = common_text::causes(&error), "cannot repair changes made on the standby; retrying");
             sleep(retry::jitter(RETRY_DELAY)).await;
         }
     }
 
-    async fn follow(&self, inherited: &mut Option<InheritedWatch>) -> Result<(), RepairError> {
+    async fn follow_damage(&self, inherited: &mut Option<InheritedWatch>) -> Result<(), RepairError> {
         let Some(cluster) = self.recorded_primary_id().await? else { return Ok(()) };
         let Self { pair: Pair { primary, standby, keys }, scope, encryption, .. } = self;
         let history = History { standby, keys, scope, encryption };
@@ -136,7 +127,7 @@ impl Repair {
             position,
         };
         loop {
-            let error = match self.watch(&mut state, inherited.take()).await {
+            let error = match self.watch_and_repair(&mut state, inherited.take()).await {
                 Ok(()) => return Ok(()),
                 Err(error) => error,
             };
@@ -150,7 +141,11 @@ impl Repair {
     }
 
     /// Watches and repairs until the watch fails or the cluster is no longer a standby.
-    async fn watch(&self, state: &mut RepairState<'_>, inherited: Option<InheritedWatch>) -> Result<(), RepairError> {
+    async fn watch_and_repair(
+        &self,
+        state: &mut RepairState<'_>,
+        inherited: Option<InheritedWatch>,
+    ) -> Result<(), RepairError> {
         let mut watch = match inherited {
             Some(inherited) => inherited.watch,
             None => state.history.watch(state.next_revision).await?,

@@ -1,7 +1,6 @@
 //! Prepares and runs one session of a leader.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use common_etcd::Error;
 use common_etcd::election::Leadership;
@@ -27,17 +26,15 @@ use etcd_sync_undo_log::LogKeys;
 use futures_util::TryFutureExt;
 use futures_util::future::try_join;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 use tracing::info;
 
 use super::condition::ConditionKey;
+use super::context::TaskContext;
 use super::default_objects::DefaultObjectTracker;
 use super::drive::{Driver, SessionOutcome};
 use super::guards::failure;
 use super::leased_keys::LeasedKeyTracker;
 use super::probes::treats_kubernetes_as_plain_keys;
-use super::read_back::Reader;
-use super::repair::{InheritedWatch, Repair};
 use super::time::clocks;
 use super::{Daemon, RETRY_FIRST, direction, role, stored_elsewhere, unready_workloads};
 
@@ -56,6 +53,7 @@ impl Daemon {
             Err(
                 outcome @ SessionOutcome::Ended(Ended::Refused(
                     SessionRefusal::Overwrites { .. }
+                    | SessionRefusal::EditedAfterApproval
                     | SessionRefusal::LeasedKeys { .. }
                     | SessionRefusal::Orphans { .. }
                     | SessionRefusal::Undecided { .. }
@@ -67,6 +65,8 @@ impl Daemon {
             Err(outcome) => return (outcome, None),
         };
         repair.shutdown().await;
+        // The session has its own index now.
+        self.carry_over.waiting = Arc::default();
         self.health.begin_session();
         let leased_keys = LeasedKeyTracker::new(Arc::clone(&self.scope));
         let default_objects = DefaultObjectTracker::new(Arc::clone(&self.scope));
@@ -76,7 +76,7 @@ impl Daemon {
             health: &self.health,
             skew: &self.skew_reader(),
             api_servers: &self.api_servers,
-            encryption_config: self.encryption_config.as_deref(),
+            encryption_config: self.config.encryption_config.as_deref(),
             condition: ConditionKey { standby: &self.standby, fence, holder: &self.run.holder },
             notes: &self.notes,
             quota: &self.quota,
@@ -84,44 +84,25 @@ impl Daemon {
             leased_keys: &leased_keys,
             default_objects: &default_objects,
         };
-        let reader = Reader {
-            standby: self.standby.clone(),
-            fence: fence.clone(),
-            scope: Arc::new(session.scope().clone()),
-            api_servers: self.api_servers.clone(),
-            keyring: Arc::clone(&self.encryption.keyring),
-            health: Arc::clone(&self.health),
-        };
+        let context = self.task_context(fence);
+        let read_back = TaskContext { scope: Arc::new(session.scope().clone()), ..context.clone() };
         // These tasks stop with the session.
         let mut tasks = JoinSet::new();
-        tasks.spawn(reader.run(session.checkpoint().phase != Phase::Streaming));
-        tasks.spawn(leased_keys.clone().record(self.pair(), fence.clone()));
-        tasks.spawn(default_objects.clone().record(self.pair(), self.encryption.clone(), fence.clone()));
-        let scope = Arc::clone(&self.scope);
-        tasks.spawn(stored_elsewhere::record(self.pair(), Arc::clone(&scope), self.encryption.clone(), fence.clone()));
-        let health = Arc::clone(&self.health);
-        tasks.spawn(unready_workloads::record(self.pair(), scope, self.encryption.clone(), fence.clone(), health));
+        tasks.spawn(read_back.read_back(self.api_servers.clone(), session.checkpoint().phase != Phase::Streaming));
+        tasks.spawn(leased_keys.clone().record(context.clone()));
+        tasks.spawn(default_objects.clone().record(context.clone()));
+        tasks.spawn(stored_elsewhere::record(context.clone()));
+        // This recorder reads all workloads from the primary, and the next leader does so again.
+        if !self.run.is_embedded {
+            tasks.spawn(unready_workloads::record(context));
+        }
         let (outcome, phase, carried, inherited) = driver.run(session, &mut self.stop).await;
         self.carry_over = carried;
         if inherited.is_some() {
             // Do not wait for the next session to fail, because that takes long if the primary is silent.
-            self.spawn_repair(repair, inherited, 2 * RETRY_FIRST);
+            repair.spawn(self.task_context(fence).repair(inherited, 2 * RETRY_FIRST));
         }
         (outcome, Some(phase))
-    }
-
-    /// Starts the repair task after `delay`. It stops when a session begins or the leadership ends.
-    pub(super) fn spawn_repair(&self, tasks: &mut JoinSet<()>, inherited: Option<InheritedWatch>, delay: Duration) {
-        let repair = Repair {
-            pair: self.pair(),
-            scope: Arc::clone(&self.scope),
-            encryption: self.encryption.clone(),
-            quota: self.quota.clone(),
-        };
-        tasks.spawn(async move {
-            sleep(delay).await;
-            repair.run(inherited).await;
-        });
     }
 
     /// Reads both clusters, and starts a session if their state allows it.
@@ -185,11 +166,8 @@ impl Daemon {
         let guards = start.guards.clone();
         let pair = self.pair();
         let read_platform = workload_clusters::read_pair(&pair, &self.scope, &self.encryption);
-        start.platform = tokio::select! {
-            () = stop.requested() => return Err(SessionOutcome::Stopped),
-            objects = read_platform => objects?,
-        };
-        if self.is_reversed {
+        start.platform = while_leading(&mut stop, leadership, Box::pin(read_platform)).await?;
+        if self.config.is_reversed_by_roles() {
             direction::check_reversed(&start)?;
         }
         // Fall back to the last known versions, because an API server is unavailable during its upgrade.
@@ -200,10 +178,7 @@ impl Daemon {
         let renewed = async {
             self.skew_reader().recheck_pauses(&start.skew, standby_served_versions(&self.api_servers).await).await
         };
-        start.skew = tokio::select! {
-            () = stop.requested() => return Err(SessionOutcome::Stopped),
-            renewed = renewed => renewed?,
-        };
+        start.skew = while_leading(&mut stop, leadership, Box::pin(renewed)).await?;
         self.served_versions = start.skew.served.clone();
         self.primary_cluster = start.primary_cluster;
         start.overwrites = while_leading(&mut stop, leadership, Box::pin(self.count_overwrites(&start))).await?;
@@ -224,7 +199,7 @@ impl Daemon {
             while_leading(&mut stop, leadership, Box::pin(self.preflight(read, first))).await?;
         }
         let clusters = Sides { primary: &primary, standby: &self.standby };
-        let names = site_names::for_leader(&self.site_names, clusters, &self.keys, self.primary_connection.endpoints());
+        let names = site_names::for_leader(&self.site_names, clusters, &self.keys, self.config.primary.endpoints());
         self.site_names = Box::pin(names).await?;
         let addresses = self.primary_addresses();
         let record = role::record_role_and_scope(&primary, &self.standby, fence, &self.scope, &addresses, no_role);
@@ -267,16 +242,27 @@ impl Daemon {
     fn primary_addresses(&self) -> PrimaryAddresses {
         PrimaryAddresses {
             api_server: self.api_servers.primary.as_ref().map(|server| server.url.clone()),
-            proxy: self.primary_connection.proxy().map(|proxy| proxy.url.to_string()),
+            proxy: self.config.primary.proxy().map(|proxy| proxy.url.to_string()),
             primary_name: self.site_names.primary.clone(),
             standby_name: self.site_names.standby.clone(),
-            ..PrimaryAddresses::new(self.primary_cluster, self.primary_connection.endpoints())
+            ..PrimaryAddresses::new(self.primary_cluster, self.config.primary.endpoints())
         }
     }
 
     /// The clients of the last session.
     pub(super) fn pair(&self) -> Pair {
         Pair { primary: self.primary.clone(), standby: self.standby.clone(), keys: self.keys.clone() }
+    }
+
+    pub(super) fn task_context(&self, fence: &Fence) -> TaskContext {
+        TaskContext {
+            pair: self.pair(),
+            fence: fence.clone(),
+            scope: Arc::clone(&self.scope),
+            encryption: self.encryption.clone(),
+            health: Arc::clone(&self.health),
+            quota: self.quota.clone(),
+        }
     }
 
     fn skew_reader(&self) -> SkewReader {

@@ -1,6 +1,5 @@
 //! One term of leadership: runs sessions, and pauses or waits between them.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::Error;
@@ -18,7 +17,6 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::addresses::AddressRecorder;
 use super::drive::SessionOutcome;
 use super::pause::{self, ResumeTriggers};
 use super::time::clocks;
@@ -43,7 +41,8 @@ impl Daemon {
         self.resume_guards(&fence);
         // The set stops the task at the end of the term.
         let mut tasks = JoinSet::new();
-        tasks.spawn(self.address_recorder().run());
+        let endpoints = Sides { primary: &self.config.primary, standby: &self.config.standby };
+        tasks.spawn(self.task_context(&fence).record_addresses(endpoints.map(|etcd| etcd.endpoints().to_vec())));
         self.term.send_replace(Some(fence.clone()));
         let end = self.run_sessions(leadership, fence).await;
         self.term.send_replace(None);
@@ -52,17 +51,6 @@ impl Daemon {
             self.flush_undo_log(undo_log).await;
         }
         end
-    }
-
-    fn address_recorder(&self) -> AddressRecorder {
-        let primary = self.primary_connection.endpoints().to_vec();
-        AddressRecorder {
-            pair: self.pair(),
-            endpoints: Sides { primary, standby: self.standby_endpoints.clone() },
-            scope: Arc::clone(&self.scope),
-            encryption: self.encryption.clone(),
-            quota: self.quota.clone(),
-        }
     }
 
     async fn run_sessions(&mut self, leadership: &Leadership, fence: Fence) -> TermEnd {
@@ -155,7 +143,7 @@ impl Daemon {
             };
             while repair.try_join_next().is_some() {}
             if repair.is_empty() && wait > RETRY_FIRST {
-                self.spawn_repair(&mut repair, None, Duration::ZERO);
+                repair.spawn(self.task_context(&fence).repair(None, Duration::ZERO));
             }
             tokio::select! {
                 () = self.stop.requested() => return TermEnd::Stopped,

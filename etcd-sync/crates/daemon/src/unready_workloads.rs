@@ -1,13 +1,10 @@
 //! Keeps the record of the [workloads that are not ready on the primary](etcd_sync_model::workloads::on_primary).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::Error;
-use common_kms::Encryption;
 use common_runtime::clock::now_ms;
 use etcd_sync_core::link::fence::Fence;
-use etcd_sync_core::scope::Scope;
 use etcd_sync_model::workloads::Workload;
 use etcd_sync_model::workloads::on_primary::{ReadyTimes, UnreadyOnPrimary};
 use etcd_sync_pair::cluster::mirror::Mirror;
@@ -16,7 +13,7 @@ use etcd_sync_pair::workloads::unready_on_primary;
 use tokio::time::sleep;
 use tracing::debug;
 
-use crate::health::Health;
+use crate::context::TaskContext;
 use crate::record::store;
 
 const DIRECTORIES: [&str; 3] = ["deployments/", "statefulsets/", "daemonsets/"];
@@ -26,7 +23,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_PER_WORKLOAD: Duration = Duration::from_millis(10);
 
 /// Keeps the record up to date until it is dropped.
-pub(super) async fn record(pair: Pair, scope: Arc<Scope>, encryption: Encryption, fence: Fence, health: Arc<Health>) {
+pub(super) async fn record(TaskContext { pair, scope, encryption, fence, health, .. }: TaskContext) {
     if !scope.has_kubernetes() {
         return;
     }

@@ -8,7 +8,6 @@ mod primary;
 mod task;
 
 use std::iter::successors;
-use std::sync::Arc;
 
 use common_etcd::Error;
 use etcd_sync_core::link::fence::{Fence, is_standby};
@@ -22,7 +21,7 @@ use etcd_sync_pair::saved::write::SYNCHRONIZER;
 use tokio::task::JoinSet;
 use tracing::info;
 
-use self::task::{GuardTask, SessionGuards};
+use self::task::SessionGuards;
 use crate::Daemon;
 use crate::drive::{SessionOutcome, restart};
 
@@ -87,16 +86,7 @@ impl Daemon {
     }
 
     fn start_guard_task(&mut self, fence: &Fence, session: Option<SessionGuards>) {
-        let task = GuardTask {
-            pair: self.pair(),
-            fence: fence.clone(),
-            scope: Arc::clone(&self.scope),
-            encryption: self.encryption.clone(),
-            health: Arc::clone(&self.health),
-            quota: self.quota.clone(),
-            session,
-        };
-        self.guard_task = JoinSet::from_iter([Box::pin(task.run())]);
+        self.guard_task = JoinSet::from_iter([Box::pin(self.task_context(fence).keep_guards(session))]);
     }
 }
 

@@ -4,22 +4,17 @@
 mod listing;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use common_etcd::Etcd;
 use etcd_sync_config::ApiServers;
-use etcd_sync_core::link::fence::Fence;
 use etcd_sync_core::link::read_back::{ReadBack, Unreadable};
-use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_core::scope::Scope;
 use etcd_sync_model::findings::read_back::{REMEDY, unasked};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 
 use self::listing::Lister;
-use super::health::Health;
+use super::context::TaskContext;
 use super::record;
 
 /// Polling interval for the end of the copy and for new encryption keys.
@@ -31,35 +26,25 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The time that the first value with a new key gets to reach the standby.
 const NEW_KEY_DELAY: Duration = Duration::from_secs(5);
 
-/// Runs the check during one session.
-pub(super) struct Reader {
-    pub standby: Etcd,
-    pub fence: Fence,
-    pub scope: Arc<Scope>,
-    pub api_servers: ApiServers,
-    pub keyring: Arc<Keyring>,
-    pub health: Arc<Health>,
-}
-
-impl Reader {
+impl TaskContext {
     /// Waits until the session streams, then checks until everything is readable. Repeats for each new encryption key.
-    pub async fn run(self, begins_with_copy: bool) {
+    pub async fn read_back(self, api_servers: ApiServers, begins_with_copy: bool) {
         if begins_with_copy {
             // The copy invalidates the stored result.
-            self.write(None).await;
+            self.write_read_back(None).await;
             self.health.set(|state| state.unreadable = None);
         }
         while !self.health.read(|state| state.is_streaming()) {
             sleep(POLL_INTERVAL).await;
         }
-        let mut previous = self.stored_result().await;
+        let mut previous = self.stored_read_back().await;
         // Plain etcd data has no API server to check.
         if previous.is_none() && self.lister().directories().await.is_ok_and(|written| written.is_empty()) {
             return;
         }
         let mut servers_read_at = Instant::now();
         loop {
-            let keys = self.keys();
+            let keys = self.used_keys();
             if let Some(passed) = previous.as_ref().filter(|previous| previous.has_passed(&keys)) {
                 self.health.set(|state| state.unreadable = Some(0));
                 sleep(POLL_INTERVAL).await;
@@ -75,8 +60,8 @@ impl Reader {
             } else if previous.as_ref().is_some_and(|previous| previous.has_passed(&previous.keys)) {
                 sleep(NEW_KEY_DELAY).await;
             }
-            let found = self.check(previous.as_ref(), keys).await;
-            if self.api_servers.standby.is_none() && self.api_servers.standby_kubeconfig.is_none() {
+            let found = self.check_read_back(&api_servers, previous.as_ref(), keys).await;
+            if api_servers.standby.is_none() && api_servers.standby_kubeconfig.is_none() {
                 return;
             }
             if !found.has_passed(&found.keys) {
@@ -88,9 +73,9 @@ impl Reader {
 
     /// Reads the stored result, and retries until the standby answers. Without it, an inconclusive check would erase
     /// the resources that an earlier one found unreadable.
-    async fn stored_result(&self) -> Option<ReadBack> {
+    async fn stored_read_back(&self) -> Option<ReadBack> {
         loop {
-            match self.standby.get(&self.fence.keys.read_back).await {
+            match self.pair.standby.get(&self.fence.keys.read_back).await {
                 Ok((stored, _)) => return serde_json::from_slice(&stored?.value).ok(),
                 Err(error) => tracing::debug!(%error, "cannot read the result of the last read-back check"),
             }
@@ -99,8 +84,13 @@ impl Reader {
     }
 
     /// Checks once, and logs and stores a changed result. `keys` are the encryption keys of the values copied so far.
-    async fn check(&self, previous: Option<&ReadBack>, keys: BTreeSet<String>) -> ReadBack {
-        let listed = match self.api_servers.standby_cluster().await {
+    async fn check_read_back(
+        &self,
+        api_servers: &ApiServers,
+        previous: Option<&ReadBack>,
+        keys: BTreeSet<String>,
+    ) -> ReadBack {
+        let listed = match api_servers.standby_cluster().await {
             Ok(Some(cluster)) => {
                 self.lister().list(&cluster, previous.filter(|previous| keys.is_subset(&previous.keys))).await
             }
@@ -122,22 +112,22 @@ impl Reader {
             ReadBack { at_ms: previous.at_ms, objects: previous.objects, ..found.clone() } != *previous
         };
         if previous.is_none_or(is_new) {
-            self.write(Some(serde_json::to_vec(&found).unwrap_or_default().into())).await;
+            self.write_read_back(Some(serde_json::to_vec(&found).unwrap_or_default().into())).await;
         }
         found
     }
 
     fn lister(&self) -> Lister<'_> {
-        Lister { standby: &self.standby, scope: &self.scope, keyring: &self.keyring }
+        Lister { standby: &self.pair.standby, scope: &self.scope, keyring: &self.encryption.keyring }
     }
 
-    fn keys(&self) -> BTreeSet<String> {
-        self.keyring.used().iter().map(ToString::to_string).collect()
+    fn used_keys(&self) -> BTreeSet<String> {
+        self.encryption.keyring.used().iter().map(ToString::to_string).collect()
     }
 
     /// Writes only if this replica is still the leader and the cluster is still a standby.
-    async fn write(&self, value: Option<Bytes>) {
-        if let Err(error) = record::write(&self.standby, &self.fence, &self.fence.keys.read_back, value).await {
+    async fn write_read_back(&self, value: Option<Bytes>) {
+        if let Err(error) = record::write(&self.pair.standby, &self.fence, &self.fence.keys.read_back, value).await {
             debug!(%error, "cannot record the result of the read check on the standby's API server");
         }
     }

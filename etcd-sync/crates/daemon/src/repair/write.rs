@@ -1,11 +1,12 @@
 //! Writes repairs to the standby while no session runs.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use super::error::RepairError;
 use bytes::Bytes;
 use common_runtime::clock::now_ms;
+use common_runtime::lock;
 use etcd_sync_core::link::fence::ensure_standby;
 use etcd_sync_core::link::foreign::{self, Damage, DamageKind};
 use etcd_sync_model::damage::{Damaged, repair_txn};
@@ -76,7 +77,7 @@ async fn write(
     let fence = Repair { history, damaged, skipped: Mutex::default() };
     let writer = Writer { etcd: standby, scope, encryption, items: &items, fence: &fence, space };
     writer.write(&Vec::from_iter(0..items.len())).await?;
-    let skipped = fence.skipped();
+    let skipped = lock(&fence.skipped);
     Ok(skipped.iter().filter(|(_, why)| **why == Skip::TooLarge).map(|(&index, _)| damaged[index].clone()).collect())
 }
 
@@ -92,12 +93,6 @@ struct Repair<'a> {
     skipped: Mutex<BTreeMap<usize, Skip>>,
 }
 
-impl Repair<'_> {
-    fn skipped(&self) -> MutexGuard<'_, BTreeMap<usize, Skip>> {
-        self.skipped.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Fence for Repair<'_> {
     type Error = RepairError;
 
@@ -111,7 +106,7 @@ impl Fence for Repair<'_> {
                 expected: Some(current_revision.get()),
             }
         };
-        Ok(batch.iter().filter(|index| !self.skipped().contains_key(index)).map(write).collect())
+        Ok(batch.iter().filter(|index| !lock(&self.skipped).contains_key(index)).map(write).collect())
     }
 
     async fn send<'a>(&self, writes: &mut &'a [Write]) -> Sent<'a> {
@@ -129,12 +124,12 @@ impl Fence for Repair<'_> {
 
     fn record(&self, index: usize, outcome: WriteOutcome) {
         if let WriteOutcome::Changed(_) = outcome {
-            self.skipped().insert(index, Skip::Changed);
+            lock(&self.skipped).insert(index, Skip::Changed);
         }
     }
 
     fn skips_too_large(&self, index: usize) -> bool {
-        self.skipped().insert(index, Skip::TooLarge);
+        lock(&self.skipped).insert(index, Skip::TooLarge);
         self.damaged[index].edit.is_some()
     }
 }

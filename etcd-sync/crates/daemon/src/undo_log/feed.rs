@@ -1,10 +1,11 @@
 //! The recorder that the session and the writer share.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use common_etcd::WatchMessage;
+use common_runtime::lock;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_undo_log::{Assembler, Ending, GapReason, Moment, Recorder, Segment};
 use tokio::sync::Notify;
@@ -51,12 +52,12 @@ impl Feed {
     /// Records a message of the session's watch.
     pub fn on_session_message(&self, assembler: &mut Assembler, message: &WatchMessage) {
         let is_accepted = self.offer(assembler, message);
-        self.lock().fed_at = is_accepted.then(Instant::now);
+        lock(&self.state).fed_at = is_accepted.then(Instant::now);
     }
 
     /// Asks for a span that begins after this revision of the standby, as at the end of a copy.
     pub fn begin_at(&self, revision: StandbyRevision) {
-        self.lock().start = Some(revision);
+        lock(&self.state).start = Some(revision);
         self.changed.notify_one();
     }
 
@@ -75,7 +76,7 @@ impl Feed {
             WatchMessage::Events { events, previous, complete } => assembler.on_events(events, previous, *complete),
             WatchMessage::Progress { revision } => vec![assembler.on_progress(StandbyRevision(*revision))],
         };
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let is_flushing = state.flush_until.is_some();
         let Some(recorder) = state.recorder.as_mut().filter(|recorder| takes_events(recorder)) else { return false };
         let is_whole = revisions.iter().all(|revision| recorder.observe(revision) == Ok(true));
@@ -88,19 +89,19 @@ impl Feed {
 
     /// Replaces the recorder, and drops its unwritten entries.
     pub(super) fn set_recorder(&self, recorder: Option<Recorder>) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.recorder = recorder;
         state.fed_at = None;
     }
 
     pub(super) fn interrupt(&self, reason: GapReason) {
-        self.lock().recorder.iter_mut().for_each(|recorder| recorder.interrupt(reason));
+        lock(&self.state).recorder.iter_mut().for_each(|recorder| recorder.interrupt(reason));
         self.changed.notify_one();
     }
 
     /// Asks the writer to store the log up to this revision of the standby, and then to return.
     pub(super) fn flush(&self, until: StandbyRevision) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         state.flush_until = Some(until);
         state.fed_at = None;
         self.changed.notify_one();
@@ -108,44 +109,40 @@ impl Feed {
 
     /// Whether the recorder has all that [`Feed::flush`] has asked for.
     pub(super) fn is_flush_due(&self) -> bool {
-        let state = self.lock();
+        let state = lock(&self.state);
         state.flush_until.is_some_and(|until| state.recorder.as_ref().is_none_or(|recorder| recorder.seen() >= until))
     }
 
     /// Whether a rewind has stopped replication. It stores the rest of the log itself.
     pub(super) fn is_rewinding(&self) -> bool {
-        self.lock().recorder.as_ref().is_some_and(|recorder| recorder.checkpoint().is_rewinding())
+        lock(&self.state).recorder.as_ref().is_some_and(|recorder| recorder.checkpoint().is_rewinding())
     }
 
     /// See [`Recorder::end`].
     pub(super) fn end(&self) -> Option<(Ending, StandbyRevision)> {
-        self.lock().recorder.as_ref()?.end()
+        lock(&self.state).recorder.as_ref()?.end()
     }
 
     pub(super) fn take_start(&self) -> Option<StandbyRevision> {
-        self.lock().start.take()
+        lock(&self.state).start.take()
     }
 
     /// The revision from which the writer must watch the standby itself, if any.
     pub(super) fn watch_needed_from(&self) -> Option<StandbyRevision> {
-        let state = self.lock();
+        let state = lock(&self.state);
         let is_fed = state.fed_at.is_some_and(|at| at.elapsed() < SESSION_SILENCE);
         state.recorder.as_ref().filter(|recorder| !is_fed && takes_events(recorder)).map(|recorder| recorder.seen() + 1)
     }
 
     pub(super) fn unwritten_bytes(&self) -> usize {
-        self.lock().recorder.as_ref().map_or(0, Recorder::unwritten_bytes)
+        lock(&self.state).recorder.as_ref().map_or(0, Recorder::unwritten_bytes)
     }
 
     pub(super) fn take_unwritten(&self) -> Option<Unwritten> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         let recorder = state.recorder.as_mut()?;
         let (segment, position) = recorder.take_segment();
         Some(Unwritten { segment, cursor: recorder.seen(), position, latest: recorder.latest() })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::sync::watch::{Receiver, Sender, channel};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, warn};
 
-use super::GuardTask;
+use crate::context::TaskContext;
 use crate::guards::fault;
 use crate::guards::primary::{self, Leases};
 
@@ -27,14 +27,14 @@ const CONTACT_AGE_MAX: Duration = Duration::from_secs(2);
 
 pub(super) struct HoldLoop<'a> {
     pub keeper: Keeper,
-    pub task: &'a GuardTask,
+    pub task: &'a TaskContext,
 }
 
 impl HoldLoop<'_> {
     /// Keeps the holds until the cluster is promoted. New Leases are held if the primary has the ID `cluster`.
     pub(super) async fn run(mut self, cluster: Option<ClusterId>) {
         let (sender, receiver) = channel(None);
-        let GuardTask { pair, scope, health, fence, .. } = self.task;
+        let TaskContext { pair, scope, health, fence, .. } = self.task;
         let follow = async {
             match &cluster {
                 Some(cluster) => primary::follow(&pair.primary, *cluster, scope, &sender).await,

@@ -2,19 +2,16 @@
 
 mod holds;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use common_etcd::Error;
-use common_kms::Encryption;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::Compare;
-use etcd_sync_core::link::fence::{Fence, is_primary};
+use etcd_sync_core::link::fence::is_primary;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::Checkpoint;
 use etcd_sync_core::revision::StandbyRevision;
-use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::PodRules;
 use etcd_sync_pair::guards::{GuardError, Guards};
 use etcd_sync_pair::pair::Pair;
@@ -22,8 +19,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use self::holds::HoldLoop;
-use crate::health::Health;
-use crate::quota::QuotaReserve;
+use crate::context::TaskContext;
 
 /// Time between two checks that the gate and the block are unchanged.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -31,17 +27,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const NAMESPACES_INTERVAL: Duration = Duration::from_secs(5);
 /// Time between two searches for expired trial pods.
 const TRIAL_PODS_INTERVAL: Duration = Duration::from_secs(20);
-
-pub(super) struct GuardTask {
-    pub pair: Pair,
-    pub fence: Fence,
-    pub scope: Arc<Scope>,
-    pub encryption: Encryption,
-    pub health: Arc<Health>,
-    pub quota: QuotaReserve,
-    /// Without a session, the task follows the standby's record.
-    pub session: Option<SessionGuards>,
-}
 
 /// The guards of a session, which apply before its checkpoint is stored.
 pub(super) struct SessionGuards {
@@ -54,15 +39,17 @@ pub(super) struct SessionGuards {
 /// The time of the last full check, and the objects that it found correct.
 type Checked = Option<(Instant, Vec<KeyValue>)>;
 
-impl GuardTask {
-    pub(super) async fn run(self) {
+impl TaskContext {
+    /// Without a session, the task follows the standby's record.
+    pub(super) async fn keep_guards(self, session: Option<SessionGuards>) {
+        let session = session.as_ref();
         if !self.scope.has_kubernetes() {
             return self.health.set(|state| state.holds = Some(0));
         }
         tokio::join!(
-            self.keep_objects(),
-            Box::pin(self.keep_holds()),
-            Box::pin(self.wake_workloads()),
+            self.keep_objects(session),
+            Box::pin(self.keep_holds(session)),
+            Box::pin(self.wake_workloads(session)),
             Box::pin(self.delete_trial_pods())
         );
     }
@@ -78,9 +65,9 @@ impl GuardTask {
     }
 
     /// Keeps the holds from the moment at which the cluster is a standby with a checkpoint or a session.
-    async fn keep_holds(&self) {
+    async fn keep_holds(&self, session: Option<&SessionGuards>) {
         let primary = loop {
-            if let Some(session) = &self.session {
+            if let Some(session) = session {
                 break Some(session.primary);
             }
             match self.read_record().await {
@@ -98,8 +85,8 @@ impl GuardTask {
         HoldLoop { keeper, task: self }.run(primary).await;
     }
 
-    async fn wake_workloads(&self) {
-        let Some(session) = self.session.as_ref().filter(|session| session.must_wake) else { return };
+    async fn wake_workloads(&self, session: Option<&SessionGuards>) {
+        let Some(session) = session.filter(|session| session.must_wake) else { return };
         self.guards().wake_workloads(&self.scope, &session.rules, &self.fence.leads_standby()).await;
     }
 
@@ -113,11 +100,11 @@ impl GuardTask {
         }
     }
 
-    async fn keep_objects(&self) {
+    async fn keep_objects(&self, session: Option<&SessionGuards>) {
         let mut checked = None;
         let mut logged = None;
         loop {
-            match Box::pin(self.check(&mut checked)).await {
+            match Box::pin(self.check_guards(session, &mut checked)).await {
                 // The term ends after a promotion.
                 Ok(()) | Err(GuardError::Fenced) => logged = None,
                 // The election and the sessions report an etcd that does not answer.
@@ -132,24 +119,24 @@ impl GuardTask {
         }
     }
 
-    async fn check(&self, checked: &mut Checked) -> Result<(), GuardError> {
+    async fn check_guards(&self, session: Option<&SessionGuards>, checked: &mut Checked) -> Result<(), GuardError> {
         let [role, checkpoint] = self.read_record().await?;
         let checkpoint = Checkpoint::read(checkpoint.as_ref());
-        match (Role::of_key(role.as_ref()), &self.session) {
+        match (Role::of_key(role.as_ref()), session) {
             (Role::Primary, _) => self.remove_old_gate(StandbyRevision(role.map_or(0, |role| role.mod_revision))).await,
-            (_, Some(session)) => self.restore(Some(&session.rules), checked).await,
+            (_, Some(session)) => self.restore_guards(Some(&session.rules), checked).await,
             // The first attempt at a session raises the format.
             (Role::Standby, None) if checkpoint.has_earlier_format() => Ok(()),
             (Role::Standby, None) => {
                 let checkpoint = checkpoint.known().filter(|found| self.is_current(found));
-                self.restore(checkpoint.as_ref().map(|checkpoint| &checkpoint.pods), checked).await
+                self.restore_guards(checkpoint.as_ref().map(|checkpoint| &checkpoint.pods), checked).await
             }
             (Role::None | Role::Demoted { .. } | Role::Other(_), None) => Ok(()),
         }
     }
 
     /// Restores the gate and the block. Without `rules`, the block stays as it was found.
-    async fn restore(&self, rules: Option<&PodRules>, checked: &mut Checked) -> Result<(), GuardError> {
+    async fn restore_guards(&self, rules: Option<&PodRules>, checked: &mut Checked) -> Result<(), GuardError> {
         let guards = self.guards();
         let found = guards.stored_objects().await?;
         let is_correct = |(at, correct): &(Instant, _)| *correct == found && at.elapsed() < NAMESPACES_INTERVAL;
