@@ -10,15 +10,13 @@ use hickory_proto::op::ResponseCode;
 
 use crate::discovery::RESOLV_CONF;
 use crate::message::code_text;
-use crate::plan::{KEY_FILE_MAX, KeyFileError, NotInZone, RecordConflict, Rejected};
+use crate::plan::{KeyFileError, NotInZone, RecordConflict, Rejected};
 use crate::wire::WireError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DnsError {
     #[error("cannot read {} (--dns-tsig-key-file): {source}", file.display())]
     KeyFileUnreadable { file: PathBuf, source: std::io::Error },
-    #[error("{} (--dns-tsig-key-file) is larger than {KEY_FILE_MAX} bytes: it is not a key file", file.display())]
-    KeyFileLarge { file: PathBuf },
     #[error("{} (--dns-tsig-key-file): {source}", file.display())]
     KeyFile { file: PathBuf, source: KeyFileError },
     #[error(transparent)]

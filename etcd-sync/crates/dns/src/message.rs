@@ -5,11 +5,10 @@ use std::net::IpAddr;
 
 use common_runtime::clock::now_ms;
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType, TSigVerifier, TSigner};
 
 use crate::QueryError;
-use crate::plan::{Algorithm, Family, Prerequisite, Records, TsigKey, Update};
+use crate::plan::{Family, Prerequisite, Records, TsigKey, Update};
 
 /// The clock skew that TSIG tolerates, in seconds (RFC 8945, 10).
 pub const FUDGE_S: u16 = 300;
@@ -143,12 +142,7 @@ pub fn update(update: &Update) -> Result<Message, QueryError> {
 
 /// Signs a message, and returns the verifier of its response. The clocks may differ by `fudge_s` seconds.
 pub fn sign(message: &mut Message, key: &TsigKey, fudge_s: u16) -> Result<Option<TSigVerifier>, QueryError> {
-    let algorithm = match key.algorithm {
-        Algorithm::HmacSha256 => TsigAlgorithm::HmacSha256,
-        Algorithm::HmacSha384 => TsigAlgorithm::HmacSha384,
-        Algorithm::HmacSha512 => TsigAlgorithm::HmacSha512,
-    };
-    let signer = TSigner::new(key.secret.to_vec(), algorithm, fqdn(&key.name)?, fudge_s);
+    let signer = TSigner::new(key.secret.to_vec(), key.algorithm.clone(), fqdn(&key.name)?, fudge_s);
     let signer = signer.map_err(|error| QueryError::Signer(Box::new(error)))?;
     Ok(message.finalize(&signer, now_ms().seconds())?)
 }

@@ -5,27 +5,18 @@ use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use zeroize::Zeroizing;
 
 use super::name::name;
-
-/// The maximum size of a key file, in bytes. A real key file is more than 100 times smaller.
-pub const KEY_FILE_MAX: u64 = 64 << 10;
 
 /// A key that signs updates. `Debug` shows no secret.
 #[derive(Clone)]
 pub struct TsigKey {
     /// Normalized by [`name`].
     pub name: String,
-    pub algorithm: Algorithm,
+    pub algorithm: TsigAlgorithm,
     pub secret: Zeroizing<Vec<u8>>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Algorithm {
-    HmacSha256,
-    HmacSha384,
-    HmacSha512,
 }
 
 /// An unusable key file. Messages never include the secret.
@@ -95,8 +86,12 @@ impl TsigKey {
         }
         Ok(TsigKey {
             name: name(name_text).map_err(|_| KeyFileError::Name)?,
-            algorithm: Algorithm::named(algorithm)
-                .ok_or_else(|| KeyFileError::Algorithm(redact_algorithm(algorithm)))?,
+            algorithm: match algorithm.to_ascii_lowercase().as_str() {
+                "hmac-sha256" => TsigAlgorithm::HmacSha256,
+                "hmac-sha384" => TsigAlgorithm::HmacSha384,
+                "hmac-sha512" => TsigAlgorithm::HmacSha512,
+                _ => return Err(KeyFileError::Algorithm(redact_algorithm(algorithm))),
+            },
             secret: Zeroizing::new(secret),
         })
     }
@@ -105,22 +100,6 @@ impl TsigKey {
 impl fmt::Debug for TsigKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TsigKey").field("name", &self.name).field("algorithm", &self.algorithm).finish_non_exhaustive()
-    }
-}
-
-impl Algorithm {
-    /// The name, as in the file.
-    pub fn name(self) -> &'static str {
-        match self {
-            Algorithm::HmacSha256 => "hmac-sha256",
-            Algorithm::HmacSha384 => "hmac-sha384",
-            Algorithm::HmacSha512 => "hmac-sha512",
-        }
-    }
-
-    fn named(text: &str) -> Option<Algorithm> {
-        let all = [Algorithm::HmacSha256, Algorithm::HmacSha384, Algorithm::HmacSha512];
-        all.into_iter().find(|algorithm| algorithm.name().eq_ignore_ascii_case(text))
     }
 }
 
@@ -211,7 +190,7 @@ mod tests {
             "Key ddns-key { Algorithm hmac-sha256; SECRET \"c2VjcmV0 IHNl\r\n\tY3JldA==\"; };".to_owned(),
         ] {
             let key = TsigKey::parse(&text).unwrap();
-            assert_eq!((key.name.as_str(), key.algorithm), ("ddns-key", Algorithm::HmacSha256));
+            assert_eq!((key.name.as_str(), &key.algorithm), ("ddns-key", &TsigAlgorithm::HmacSha256));
             assert_eq!(key.secret.as_slice(), b"secret secret");
             assert_eq!(format!("{key:?}"), "TsigKey { name: \"ddns-key\", algorithm: HmacSha256, .. }");
         }
@@ -255,7 +234,7 @@ mod tests {
         fn key_file_round_trips(secret in proptest::collection::vec(any::<u8>(), 1..80), label in "[a-z0-9]{1,20}") {
             let text = format!("key \"{label}\" {{ algorithm hmac-sha512; secret \"{}\"; }};", STANDARD.encode(&secret));
             let key = TsigKey::parse(&text).unwrap();
-            prop_assert_eq!((key.name, key.algorithm, key.secret.to_vec()), (label, Algorithm::HmacSha512, secret));
+            prop_assert_eq!((key.name, key.algorithm, key.secret.to_vec()), (label, TsigAlgorithm::HmacSha512, secret));
         }
     }
 }

@@ -18,7 +18,7 @@ use serde::Serialize;
 
 pub use change::{Change, ChangeJson, DnsChange};
 pub use dns64::without_synthesized;
-pub use key_file::{Algorithm, KEY_FILE_MAX, KeyFileError, TsigKey};
+pub use key_file::{KeyFileError, TsigKey};
 pub use name::{BadName, is_in_zone, name, parents};
 pub use propagation::{AnswerStatus, Propagation, families_in_zone};
 pub use rejected::Rejected;
