@@ -13,7 +13,7 @@ use etcd_sync_pair::preflight::copy::CopyContext;
 use etcd_sync_pair::preflight::sources::api_servers::ApiClients;
 use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::sighting::share_contact;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, SetOnce};
 
 use crate::checks::options::SwitchOptions;
 use crate::checks::sources::comparison::{self, ComparisonOutcome};
@@ -27,6 +27,7 @@ pub struct SwitchContext<'a> {
     pub clusters: ApiClients,
     etcds: OnceCell<Etcds>,
     copy: OnceCell<CopyContext<'a>>,
+    compared: SetOnce<()>,
 }
 
 impl<'a> SwitchContext<'a> {
@@ -35,7 +36,8 @@ impl<'a> SwitchContext<'a> {
         let servers = &options.config.api_servers;
         let clusters =
             ApiClients { primary: servers.primary_cluster().await, standby: servers.standby_cluster().await };
-        SwitchContext { options, purpose, pair, clusters, etcds: OnceCell::new_with(etcds), copy: OnceCell::new() }
+        let etcds = OnceCell::new_with(etcds);
+        SwitchContext { options, purpose, pair, clusters, etcds, copy: OnceCell::new(), compared: SetOnce::new() }
     }
 
     pub async fn etcds(&self) -> &Etcds {
@@ -73,7 +75,17 @@ impl<'a> SwitchContext<'a> {
 
     pub async fn compare(&self) -> ComparisonOutcome {
         let served = async { Some(self.copy().await.api(Side::Standby).await.ok()??.served) };
-        Box::pin(comparison::read(self.options, self.pair, self.etcds(), served)).await
+        let outcome = Box::pin(comparison::read(self.options, self.pair, self.etcds(), served)).await;
+        _ = self.compared.set(());
+        outcome
+    }
+
+    /// Delays a large read, so that its pages are not in memory beside those of the comparison. A failover has no
+    /// time for that.
+    pub async fn await_comparison(&self) {
+        if !self.options.is_emergency {
+            self.compared.wait().await;
+        }
     }
 
     /// Tells a later failover that the primary has answered.

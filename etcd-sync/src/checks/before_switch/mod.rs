@@ -1,5 +1,5 @@
-//! The observation, and the list of all checks. All reads run concurrently and have their own timeouts, so a server that
-//! does not answer blocks no other check.
+//! The observation, and the list of all checks. Reads run concurrently and have their own timeouts, so a server that
+//! does not answer blocks no other check. Only a few large reads wait until the comparison has ended.
 
 mod api_servers;
 mod certificates;

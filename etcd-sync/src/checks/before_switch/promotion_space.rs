@@ -10,7 +10,9 @@ use super::SwitchObservation;
 use super::context::SwitchContext;
 
 /// Returns `None` if the growth is negligible.
-pub async fn read(SwitchContext { options, pair, .. }: &SwitchContext<'_>) -> Result<Option<SpaceEstimate>, ReadError> {
+pub async fn read(context: &SwitchContext<'_>) -> Result<Option<SpaceEstimate>, ReadError> {
+    let SwitchContext { options, pair, .. } = context;
+    context.await_comparison().await;
     let growth = read_within(options.check_timeout(), Box::pin(activation_growth(&pair.standby, &pair.keys))).await?;
     Ok(SpaceBudget::for_promotion(&pair.standby).estimate_unless_negligible(growth).await)
 }
@@ -20,11 +22,8 @@ pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
     report.require(&seen.standby)?;
     let warning = || WarningId::NoSpaceForPromotion.about(&[]);
     let estimate = report.require_or(&seen.promotion_space, |report, cause| {
-        report.warn(
-            warning(),
-            format!("the space that the promotion needs is not known: {cause}"),
-            "run the check again",
-        );
+        let evidence = format!("the space that the promotion needs is not known: {cause}");
+        report.warn(warning(), evidence, "run the check again");
     })?;
     let Some(estimate) = estimate else { return Ok(()) };
     let usage = format!("the promotion {}", estimate.summary());

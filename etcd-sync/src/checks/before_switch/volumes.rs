@@ -25,6 +25,7 @@ pub async fn read(context @ SwitchContext { options, pair, .. }: &SwitchContext<
     let reader = VolumeReader { scope: &options.config.scope, encryption: options.encryption };
     let limit = if options.is_emergency { EMERGENCY_TIMEOUT } else { options.check_timeout() };
     let pods = async {
+        context.await_comparison().await;
         let claims = context.read(&[Side::Standby], limit, retry_broken(|| reader.waiting_claims(pair))).await;
         let read = async |side: Side| {
             let claims = claims.as_ref().map_err(Clone::clone)?;

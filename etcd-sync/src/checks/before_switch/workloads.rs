@@ -14,7 +14,7 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::pod::Pod as StoredPod;
 use etcd_sync_model::findings::{Checked, Report, WarningId};
 use etcd_sync_model::read_error::ReadError;
-use etcd_sync_model::workloads::{Pod, Workload};
+use etcd_sync_model::workloads::Pod;
 use etcd_sync_pair::cluster::pod_families::visit_families;
 use etcd_sync_pair::cluster::read::Scan;
 use k8s_openapi::api::core::v1::Node;
@@ -47,7 +47,9 @@ pub struct WorkloadsFact {
 
 /// The needs of one workload.
 struct Demand {
-    workload: Workload,
+    title: String,
+    uid: String,
+    is_daemon_set: bool,
     /// See [`Template::update_revision`].
     update_revision: Option<String>,
     /// Whether a node of the standby accepts its pods.
@@ -61,6 +63,7 @@ pub async fn read(
     context @ SwitchContext { options, pair, .. }: &SwitchContext<'_>,
 ) -> Result<WorkloadsFact, ReadError> {
     context.skip_in_failover()?;
+    context.await_comparison().await;
     let primary = Objects { etcd: &pair.primary, scope: &options.config.scope, encryption: options.encryption };
     let read = Box::pin(read_objects(primary, Objects { etcd: &pair.standby, ..primary }));
     context.read(&Side::BOTH, options.check_timeout(), read).await
@@ -70,17 +73,17 @@ pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
     let what = "whether the workloads fit on the standby";
     let fact = report.require_known(&seen.workloads, WarningId::WorkloadsUnknown, what, "run `etcd-sync drill`")?;
     // The preflight cannot tell on which of the standby's nodes a DaemonSet should run.
-    let placed = || fact.demands.iter().filter(|one| one.workload.kind != "DaemonSet" && !fact.nodes.is_empty());
+    let placed = || fact.demands.iter().filter(|one| !one.is_daemon_set && !fact.nodes.is_empty());
     let mut warn = |id: WarningId, names: Vec<String>, problem: &str, fix: &str| {
         if !names.is_empty() {
             let evidence = format!("{problem} {}", first(&names, names.len() as u64, NAMED_MAX));
             report.warn(id.about(&[&names.join(",")]), evidence, fix);
         }
     };
-    let names = placed().filter(|one| !one.has_node).map(|one| one.workload.title()).collect();
+    let names = placed().filter(|one| !one.has_node).map(|one| one.title.clone()).collect();
     let problem = "no node of the standby has the labels, the taints and the size for";
     warn(WarningId::NoNode, names, problem, "add or label nodes there");
-    let names = fact.demands.iter().filter(|one| fact.is_halted(one)).map(|one| one.workload.title()).collect();
+    let names = fact.demands.iter().filter(|one| fact.is_halted(one)).map(|one| one.title.clone()).collect();
     let problem = "after a switch, all pods get a revision that is not ready on the primary in";
     warn(WarningId::HaltedRollout, names, problem, "finish the rollout, or roll it back");
     let problem = "pods are not copied, and no controller would create these again:";
@@ -103,7 +106,8 @@ impl Demand {
         let of_pod = requests(&spec);
         let requests = RESOURCES.map(|(resource, ..)| of_pod.get(resource).unwrap_or(&0.0) * workload.wanted as f64);
         let has_node = nodes.iter().any(|node| accepts(node, &spec));
-        Demand { workload, update_revision, has_node, requests }
+        let is_daemon_set = workload.kind == "DaemonSet";
+        Demand { title: workload.title(), uid: workload.uid, is_daemon_set, update_revision, has_node, requests }
     }
 }
 
@@ -128,7 +132,7 @@ impl WorkloadsFact {
 
     /// Whether a StatefulSet has pods of its new revision, and none of them is ready.
     fn is_halted(&self, demand: &Demand) -> bool {
-        let pods = self.revisions.get(&demand.workload.uid).into_iter().flatten();
+        let pods = self.revisions.get(&demand.uid).into_iter().flatten();
         let updated = pods.filter(|(revision, _)| Some(revision) == demand.update_revision.as_ref());
         updated.map(|(_, is_ready)| *is_ready).max() == Some(false)
     }
