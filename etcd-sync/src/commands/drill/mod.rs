@@ -27,6 +27,7 @@ use self::pods::pods;
 use self::report::{Drill, Part, PartName};
 use self::restart::restart;
 use self::trial::part;
+use crate::checks::Readiness;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette};
 use crate::switch::preflight::run_preflight;
 use crate::switch::{Context as SwitchContext, steps};
@@ -37,9 +38,10 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
     let context = SwitchContext::new(&config, procedure).await?;
     let at_ms = now_ms();
     let began = Instant::now();
-    let preflight = run_preflight(&context, Purpose::Drill).await?;
-    let mut parts = vec![part(PartName::Preflight, began, preflight.findings.iter().map(Into::into).collect())];
-    parts.push(kinds(&context, preflight.report.as_ref()).await);
+    // The rest of the preflight is large, and is dropped here.
+    let Readiness { findings, report, facts, .. } = run_preflight(&context, Purpose::Drill).await?;
+    let mut parts = vec![part(PartName::Preflight, began, findings.iter().map(Into::into).collect())];
+    parts.push(kinds(&context, report.as_ref()).await);
     parts.push(Box::pin(pods(&context, options.trial_timeout)).await);
     parts.extend(dns(&context, options.name.as_deref()).await?);
     parts.push(restart(&context).await);
@@ -47,7 +49,7 @@ pub async fn run(config: Config, options: DrillConfig) -> Result<Ending> {
     failover.trials.extend(settings::outside_file(&options.overrides, options.in_pod));
     parts.push(failover);
     for part in parts.iter_mut().filter(|part| part.skipped.is_some()) {
-        if let Some(reason) = why_not_applicable(&context, preflight.facts.is_plain, part.name) {
+        if let Some(reason) = why_not_applicable(&context, facts.is_plain, part.name) {
             *part = Part::not_applicable(part.name, reason);
         }
     }

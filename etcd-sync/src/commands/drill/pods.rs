@@ -16,6 +16,7 @@ use futures_util::stream::{self, StreamExt};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, ResourceExt};
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::report::{Part, PartName, Trial};
@@ -33,14 +34,21 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 /// The number of workloads that a trial names.
 const NAMED_MAX: usize = 5;
 
+/// A workload to try.
+struct Candidate {
+    workload: String,
+    /// Its trial pod as JSON, which takes a tenth of the memory of a [`Pod`]. There can be one for each namespace.
+    pod: String,
+}
+
 /// Tries each image and each demand on a node once, within `limit`.
 pub async fn pods(context: &Context<'_>, limit: Duration) -> Part {
     let began = Instant::now();
-    let (templates, has_autoscaler) = match read(context).await {
+    let (candidates, has_autoscaler) = match read(context).await {
         Ok(found) => found,
         Err(error) => return Part::skipped(PartName::Pods, format!("the workloads cannot be read: {error:#}")),
     };
-    if templates.is_empty() {
+    if candidates.is_empty() {
         return Part::not_applicable(PartName::Pods, "no workload of the primary waits for the promotion");
     }
     let Ok(cluster) = &context.standby else { return without_api_server(context, PartName::Pods) };
@@ -52,9 +60,10 @@ pub async fn pods(context: &Context<'_>, limit: Duration) -> Part {
     }
     interrupt::set_note("Trial pods may be left. The synchronizer or the next drill removes them.");
     let expires = UnixMs(now_ms().get() + (limit + EXPIRY_MARGIN).as_millis() as u64);
-    let tries = stream::iter(templates.iter().enumerate()).map(async |(number, template)| {
-        let pod = trial_pod(template, trial_pods::name(expires, number));
-        (try_pod(cluster, &pod, began + limit).await, template.workload.title())
+    let tries = stream::iter(candidates.into_iter().enumerate()).map(async |(number, Candidate { workload, pod })| {
+        let mut pod: Pod = serde_json::from_str(&pod).expect("the text was written from a Pod");
+        pod.metadata.name = Some(trial_pods::name(expires, number));
+        (try_pod(cluster, &pod, began + limit).await, workload)
     });
     let mut by_result: BTreeMap<TrialResult, Vec<String>> = BTreeMap::new();
     for (result, workload) in tries.buffered(PODS_AT_ONCE).collect::<Vec<_>>().await {
@@ -68,7 +77,7 @@ pub async fn pods(context: &Context<'_>, limit: Duration) -> Part {
     part(PartName::Pods, began, trials)
 }
 
-async fn read(Context { pair, scope, encryption, .. }: &Context<'_>) -> Result<(Vec<Template>, bool)> {
+async fn read(Context { pair, scope, encryption, .. }: &Context<'_>) -> Result<(Vec<Candidate>, bool)> {
     let scope = &applied_scope(&pair.standby, &pair.keys, scope).await?;
     let objects = Objects { etcd: &pair.standby, scope, encryption };
     let (accounts, has_autoscaler, on_primary) = tokio::try_join!(
@@ -80,7 +89,8 @@ async fn read(Context { pair, scope, encryption, .. }: &Context<'_>) -> Result<(
     let select = |template: Template| {
         // Without the record, no synchronizer has seen a workload on the primary.
         let was_ready = on_primary.as_ref().is_some_and(|unready| !unready.had_at_most(&template.workload.uid, 0));
-        (was_ready && is_distinct(&template, &accounts, &mut tried)).then_some(template)
+        (was_ready && is_distinct(&template, &accounts, &mut tried))
+            .then(|| Candidate { workload: template.workload.title(), pod: json!(trial_pod(&template)).to_string() })
     };
     Ok((objects.templates(select).await?, has_autoscaler))
 }

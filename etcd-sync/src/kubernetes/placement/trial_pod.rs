@@ -37,8 +37,8 @@ pub fn is_distinct(
 }
 
 /// The pod that tries a workload. It has only the fields that the scheduling, the pull and admission policies need. It has
-/// no priority, so that it displaces no pod.
-pub fn trial_pod(Template { workload, spec, .. }: &Template, name: String) -> Pod {
+/// no priority, so that it displaces no pod. The caller names it.
+pub fn trial_pod(Template { workload, spec, .. }: &Template) -> Pod {
     let mut containers = Vec::new();
     let mut images = BTreeSet::new();
     for (index, container) in all_containers(spec).enumerate() {
@@ -73,7 +73,6 @@ pub fn trial_pod(Template { workload, spec, .. }: &Template, name: String) -> Po
         ..PodSpec::default()
     };
     let metadata = ObjectMeta {
-        name: Some(name),
         namespace: Some(workload.namespace.clone()),
         labels: Some([(LABEL.to_owned(), "true".to_owned())].into()),
         ..ObjectMeta::default()
