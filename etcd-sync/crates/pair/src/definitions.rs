@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use bytes::Bytes;
 use common_etcd::Error;
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::{KeyValue, Revision};
+use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, Kinds, crd_name};
@@ -35,7 +35,7 @@ pub async fn learn_copied_kinds(
     let record = read_snapshot(&pair.standby, &pair.keys).await?;
     let mut learned: HashSet<Bytes> = HashSet::new();
     if let Some(checkpoint) = record.streaming().filter(|at| scope.matches(&at.scope) && record.condition.is_none()) {
-        let applied = checkpoint.revision.get() - Revision::from(checkpoint.offset > 0);
+        let applied = checkpoint.applied().get();
         let is_copied = |kv: &&KeyValue| {
             let is_paused = crd_name(scope, &kv.key).is_some_and(|name| record.paused_kinds.0.contains_key(name));
             kv.mod_revision <= applied && scope.in_scope(&kv.key) && !is_paused

@@ -1,7 +1,6 @@
 //! The facts on which a copy depends: how replication can start, what it would replace, and which kinds must wait.
 
 pub mod conversion;
-pub mod installers;
 pub mod names;
 pub mod overwrites;
 pub mod own_claims;
