@@ -131,7 +131,7 @@ impl Task {
             }
         } else if is_in(PODS) {
             encryption.unwrap_keys(from_ref(stored)).await;
-            known.send_modify(|known| known.pods.set(&encryption.keyring, claims, stored));
+            known.send_modify(|known| _ = known.pods.set(&encryption.keyring, claims, stored));
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use etcd_sync_pair::cluster::pod_families::visit_families;
 use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::pair::Pair;
 
-use super::plan::{Claims, Cordons, NODES, PodsByKey, is_replica_without_claims};
+use super::plan::{Claims, Cordons, NODES, PodsByKey};
 
 /// The objects in the first page of each range. A pod has about 10 KB.
 const PAGE: i64 = 20;
@@ -62,7 +62,7 @@ impl VolumeReader<'_> {
     /// Like [`VolumeReader::pods`], but only in the namespaces of the claims `near`.
     pub(super) async fn pods_near(self, etcd: &Etcd, claims: &Claims, near: &Claims) -> Result<PodsByKey, Error> {
         let mut pods = PodsByKey::default();
-        let add = |pod: KeyValue| pods.set(&self.encryption.keyring, claims, &pod);
+        let add = |pod: KeyValue| _ = pods.set(&self.encryption.keyring, claims, &pod);
         let outcome = self.for_each(etcd, self.pod_ranges(near), add).await;
         finish(pods, outcome)
     }
@@ -88,12 +88,8 @@ impl VolumeReader<'_> {
     /// Like [`VolumeReader::pods`], but reads only one replica of a Deployment that has no claims. That is enough for a
     /// forecast, although a webhook could have added a claim to another replica.
     pub async fn likely_pods(self, etcd: &Etcd, claims: &Claims) -> Result<VolumePods, Error> {
-        let keyring = &self.encryption.keyring;
         let mut pods = PodsByKey::default();
-        let add = |pod: &KeyValue| {
-            pods.set(keyring, claims, pod);
-            !is_replica_without_claims(keyring, pod)
-        };
+        let add = |pod: &KeyValue| pods.set(&self.encryption.keyring, claims, pod);
         let outcome = Box::pin(visit_families(etcd, self.encryption, self.pod_ranges(claims), |_| true, add)).await;
         Ok(finish(pods, outcome)?.list())
     }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
-use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
+use etcd_sync_core::object::{Header, header};
 use etcd_sync_core::scope::pods::PODS;
 use etcd_sync_core::scope::{Scope, content};
 use etcd_sync_model::journal::{Pod, PodOwner, VolumePods};
@@ -98,13 +98,12 @@ impl Claims {
     }
 
     /// Whether a Pod that cannot be read may use one of the volumes.
-    fn may_be_used_by(&self, keyring: &Keyring, unreadable: &KeyValue) -> bool {
+    fn may_be_used_by(&self, key: &[u8], is_undecryptable: bool) -> bool {
         // Without inline volumes, only the namespaces of the claims are read.
         let Some(scope) = &self.inline else { return true };
-        let KeyValue { key, value, .. } = unreadable;
         self.includes_all
             || scope.prefix_and_namespace(key).is_some_and(|(_, namespace)| self.by_namespace.contains_key(namespace))
-            || (self.includes_inline(key) && keyring.decrypt(key, value).is_err())
+            || (is_undecryptable && self.includes_inline(key))
     }
 
     fn contains(&self, namespace: &str, claim: &str) -> bool {
@@ -118,16 +117,17 @@ impl Claims {
 pub struct PodsByKey(pub BTreeMap<Bytes, VolumePods>);
 
 impl PodsByKey {
-    /// Replaces the entry of a stored Pod.
-    pub fn set(&mut self, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
+    /// Replaces the entry of a stored Pod. Returns whether the other pods of its family may have claims.
+    pub fn set(&mut self, keyring: &Keyring, claims: &Claims, stored: &KeyValue) -> bool {
         let mut found = VolumePods::default();
-        add_pod(&mut found, keyring, claims, stored);
+        let family_may_have_claims = add_pod(&mut found, keyring, claims, stored);
         if found.is_empty() {
             self.0.remove(&stored.key);
         } else {
             // A slice would keep the whole response in memory.
             self.0.insert(Bytes::copy_from_slice(&stored.key), found);
         }
+        family_may_have_claims
     }
 
     pub fn list(&self) -> VolumePods {
@@ -138,21 +138,22 @@ impl PodsByKey {
 }
 
 /// Adds a stored pod if it may use one of the volumes now. A terminating pod counts, because it still runs.
-fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &KeyValue) {
-    let Some((header, fields)) = content::header(keyring, stored).zip(Fields::of(keyring, stored)) else {
-        found.incomplete |= claims.may_be_used_by(keyring, stored);
-        return;
+///
+/// Returns `false` for a Deployment's pod without claims, because its ReplicaSet makes all pods from one template.
+fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &KeyValue) -> bool {
+    let plain = keyring.decrypt(&stored.key, &stored.value).ok();
+    let Some((header, fields)) = plain.as_ref().and_then(|plain| header(plain).ok().zip(Fields::of_plain(plain)))
+    else {
+        found.incomplete |= claims.may_be_used_by(&stored.key, plain.is_none());
+        return true;
     };
     let node = fields.text(NODE_NAME);
     let phase = fields.text(PHASE);
-    if node.is_empty() || phase == "Succeeded" || phase == "Failed" {
-        return;
-    }
     let volumes = fields.all(VOLUMES);
-    let mut used_claims = volumes.iter().filter_map(|volume| claim_name(&header.name, volume));
-    if used_claims.any(|claim| claims.contains(&header.namespace, &claim))
-        || (volumes.iter().any(is_writable_inline) && claims.includes_inline(&stored.key))
-    {
+    let used_claims = Vec::from_iter(volumes.iter().filter_map(|volume| claim_name(&header.name, volume)));
+    let uses_volume = used_claims.iter().any(|claim| claims.contains(&header.namespace, claim))
+        || (volumes.iter().any(is_writable_inline) && claims.includes_inline(&stored.key));
+    if uses_volume && !node.is_empty() && phase != "Succeeded" && phase != "Failed" {
         found.pods.push(Pod {
             namespace: printable(header.namespace.as_bytes()),
             name: printable(header.name.as_bytes()),
@@ -161,15 +162,7 @@ fn add_pod(found: &mut VolumePods, keyring: &Keyring, claims: &Claims, stored: &
             started: phase != "Pending",
         });
     }
-}
-
-/// Whether a pod is a Deployment's, and has no claim. Its ReplicaSet makes all its pods from the same template.
-pub fn is_replica_without_claims(keyring: &Keyring, stored: &KeyValue) -> bool {
-    let Some((header, fields)) = content::header(keyring, stored).zip(Fields::of(keyring, stored)) else {
-        return false;
-    };
-    header.label(TEMPLATE_HASH_LABEL).is_some()
-        && fields.all(VOLUMES).iter().all(|volume| claim_name(&header.name, volume).is_none())
+    !used_claims.is_empty() || header.label(TEMPLATE_HASH_LABEL).is_none()
 }
 
 fn owner_of(pod: &Header) -> PodOwner {

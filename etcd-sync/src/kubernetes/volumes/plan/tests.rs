@@ -32,7 +32,9 @@ fn find(volumes: &[Value], pods: &[Value]) -> VolumePods {
     let mut claims = Claims::default();
     volumes.iter().for_each(|volume| claims.add_volume(&keyring, &stored(volume)));
     let mut found = VolumePods::default();
-    pods.iter().for_each(|pod| add_pod(&mut found, &keyring, &claims, &stored(pod)));
+    for pod in pods {
+        add_pod(&mut found, &keyring, &claims, &stored(pod));
+    }
     found
 }
 
@@ -53,6 +55,18 @@ fn only_unfinished_pods_on_a_node_use_a_volume() {
         *pod.pointer_mut(pointer).unwrap() = value;
         assert_eq!(find(&[volume("data"), volume("db-scratch")], &[pod.clone()]).pods.len(), expected, "{pod}");
     }
+}
+
+#[test]
+fn only_a_replica_without_claims_stands_for_its_family() {
+    let needs_family = |pod: &Value| PodsByKey::default().set(&Keyring::none(), &Claims::default(), &stored(pod));
+    let mut replica = pod("web", Some("ReplicaSet"));
+    replica["metadata"]["labels"] = json!({"pod-template-hash": "5d8f7c9b4"});
+    assert!(needs_family(&replica));
+    replica["spec"]["volumes"] = json!([]);
+    assert!(!needs_family(&replica));
+    replica["metadata"]["labels"] = json!({});
+    assert!(needs_family(&replica) && needs_family(&json!("undecodable")));
 }
 
 /// Examines a Pod of a cluster without claims, as a switchover does.
@@ -98,6 +112,7 @@ fn encrypted_pods_of_copied_namespaces_may_have_inline_volumes() {
     let encrypted = "k8s:enc:aescbc:v1:key1:0123456789abcdef0123456789abcdef";
     assert!(find_inline("shop", encrypted).incomplete);
     assert!(find_inline("kube-system", encrypted).is_empty());
+    assert!(find_inline("shop", "no object").is_empty());
 }
 
 #[test]
