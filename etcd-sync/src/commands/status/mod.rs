@@ -29,15 +29,14 @@ use etcd_sync_pair::sighting::share_observation;
 use etcd_sync_pair::situation::Observer;
 use etcd_sync_pair::starting::StartWatch;
 use etcd_sync_pair::undo_log;
-use serde::{Serialize, Serializer};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use self::flags::StatusArgs;
 use self::report::Status;
 use crate::kubernetes::volumes::plan::{standby_remedy, standby_summary};
 use crate::kubernetes::volumes::standby_pods;
 use crate::output::text::{labelled, paragraph};
-use crate::output::{CommandOutcome, CommandReport, Ending, palette, to_json};
+use crate::output::{CommandOutcome, CommandReport, Ending, palette};
 
 const PODS_PAGE: i64 = 1_000;
 
@@ -51,25 +50,37 @@ pub async fn run(config: Config, options: StatusArgs) -> Result<Ending> {
     let record = observation.clusters.standby.clone().context("the standby's record cannot be read")?.record;
     record.checkpoint.get()?;
     let guards = Guards::new(&pair.standby, &pair.keys, &encryption, &config.scope);
-    let guards = guards.read().await.context("the standby's guards cannot be read")?;
-    let rewind = undo_log::reach(&pair.standby, &pair.keys, &record).await.context("the undo log cannot be read")?;
-    let saved = count_saved(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
-    let damage = damaged_keys(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
-    let reverted = reverted_edits(&pair.standby, &pair.keys).await.context("the saved values cannot be read")?;
-    let others = others(&pair.standby, &pair.keys).await.context("the standby's other pairs cannot be read")?;
-    let waiting = pair.standby.count(&KeyRange::prefix(&pair.keys.waiting_prefix)).await;
-    let (waiting, _) = waiting.context("the waiting objects cannot be read")?;
+    let Pair { standby, keys, .. } = &pair;
+    let read_waiting = async {
+        let (waiting, _) = standby.count(&KeyRange::prefix(&keys.waiting_prefix)).await?;
+        let has_volumes =
+            record.role() == Role::Standby && waiting > 0 && may_have_volume_pods(&pair, &config.scope).await;
+        let volume_pods = if has_volumes { standby_pods(&config, &pair).await } else { VolumePods::default() };
+        anyhow::Ok((waiting, volume_pods))
+    };
     let mut start = StartWatch::new(&pair, &config.scope, &encryption);
     let read_start = async { if record.role() == Role::Primary { start.report().await } else { Ok(None) } };
-    let workloads = Box::pin(read_start).await.context("the workloads cannot be read")?;
-    let has_volumes = record.role() == Role::Standby && waiting > 0 && may_have_volume_pods(&pair, &config.scope).await;
-    let read_pods = async { if has_volumes { standby_pods(&config, &pair).await } else { VolumePods::default() } };
-    let (advice, volume_pods, hook, ()) = tokio::join!(
+    let (guards, rewind, saved, damage, reverted, others, waiting, workloads, hook, advice, ()) = tokio::join!(
+        Box::pin(guards.read()),
+        Box::pin(undo_log::reach(standby, keys, &record)),
+        Box::pin(count_saved(standby, keys)),
+        Box::pin(damaged_keys(standby, keys)),
+        Box::pin(reverted_edits(standby, keys)),
+        Box::pin(others(standby, keys)),
+        Box::pin(read_waiting),
+        Box::pin(read_start),
+        standby.get(&keys.uninstall_hook),
         observer.report_of(&observation),
-        read_pods,
-        pair.standby.get(&pair.keys.uninstall_hook),
         share_observation(&config, &pair, &observation)
     );
+    let guards = guards.context("the standby's guards cannot be read")?;
+    let rewind = rewind.context("the undo log cannot be read")?;
+    let saved = saved.context("the saved values cannot be read")?;
+    let damage = damage.context("the standby's record cannot be read")?;
+    let reverted = reverted.context("the saved values cannot be read")?;
+    let others = others.context("the standby's other pairs cannot be read")?;
+    let (waiting, volume_pods) = waiting.context("the waiting objects cannot be read")?;
+    let workloads = workloads.context("the workloads cannot be read")?;
     let (hook, _) = hook.context("the standby's record cannot be read")?;
     let hook = hook.map(|stored| HookRecord::decode(&stored.value));
     let (primary, former_primary) = match observation.former_primary() {
@@ -106,21 +117,14 @@ async fn may_have_volume_pods(pair: &Pair, scope: &Scope) -> bool {
     Scan::keys(&pair.standby, scope.ranges_below(PODS), PODS_PAGE).any(may_use).await.unwrap_or(true)
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
 struct StatusReport {
-    #[serde(flatten)]
     status: Status,
-    #[serde(rename = "situation")]
     advice: AdviceReport,
     /// The workloads after a promotion, until all have been ready.
     workloads: Option<WorkloadReport>,
     /// The pods that run on the standby with a waiting volume.
-    #[serde(rename = "standbyVolumePods")]
     volume_pods: VolumePods,
-    #[serde(rename = "uninstallHook", serialize_with = "hook_json")]
     hook: Option<Result<HookRecord, BadRecord>>,
-    #[serde(skip)]
     is_verbose: bool,
 }
 
@@ -143,15 +147,15 @@ impl CommandReport for StatusReport {
     }
 
     fn json(&self) -> Value {
-        to_json(self)
-    }
-}
-
-/// Serializes the record of the uninstall hook. An unreadable one has the result `unknown`.
-fn hook_json<S: Serializer>(hook: &Option<Result<HookRecord, BadRecord>>, serializer: S) -> Result<S::Ok, S::Error> {
-    match hook {
-        None => serializer.serialize_none(),
-        Some(Ok(record)) => record.serialize(serializer),
-        Some(Err(_)) => serializer.collect_map([("result", "unknown")]),
+        let mut document = self.status.json();
+        document["situation"] = json!(self.advice);
+        document["workloads"] = json!(self.workloads);
+        document["standbyVolumePods"] = json!(self.volume_pods);
+        document["uninstallHook"] = match &self.hook {
+            None => Value::Null,
+            Some(Ok(record)) => json!(record),
+            Some(Err(_)) => json!({"result": "unknown"}),
+        };
+        document
     }
 }

@@ -5,25 +5,17 @@ mod text;
 use std::collections::BTreeMap;
 
 use common_text::UnixMs;
-use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{Revision, printable};
-use etcd_sync_core::link::approval::{Approval, ApprovalRequest};
 use etcd_sync_core::link::foreign::Damage;
-use etcd_sync_core::link::paused::Paused;
-use etcd_sync_core::link::read_back::ReadBack;
 use etcd_sync_core::link::reverted::RevertedEdits;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::link::state::{Checkpoint, Condition, Phase};
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_model::status::{GuardStatus, GuardStatusJson, Head, former_primary_text};
-use etcd_sync_model::verdict::CheckRecord;
+use etcd_sync_model::status::{GuardStatus, Head, former_primary_text};
 use etcd_sync_undo_log::Reach;
-use serde::{Serialize, Serializer};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::output::reverted::{self, RevertedEditsJson};
+use crate::output::reverted;
 
 /// The status of a pair whose standby has answered, and the facts that are too costly for the monitor to poll.
 #[derive(Clone, Debug)]
@@ -83,85 +75,46 @@ impl Status {
     fn lag(&self) -> Option<Revision> {
         self.record.lag(*self.primary.as_ref().ok()?)
     }
-}
 
-impl Serialize for Status {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let leader = self.record.candidates.first();
+    pub fn json(&self) -> Value {
+        let record = &self.record;
+        let leader = record.candidates.first();
+        let guards = self.guards.json();
         let primary = match &self.primary {
-            Ok(head) => PrimaryJson::Reached { cluster: head.cluster, revision: head.revision },
-            Err(error) => PrimaryJson::Failed { error: error.to_string() },
+            Ok(Head { cluster, revision }) => json!({"cluster": cluster, "revision": revision}),
+            Err(error) => json!({"error": error.to_string()}),
         };
-        let document = StatusJson {
-            link: &self.link,
-            other_links: &self.others,
-            role: self.record.role_value().map(printable),
-            phase: self.record.known_checkpoint().map(|checkpoint| checkpoint.phase),
-            leader: leader.map(|leader| &leader.holder),
-            epoch: leader.map(|leader| leader.epoch),
-            candidates: self.record.candidates.iter().skip(1).map(|other| &other.holder).collect::<Vec<_>>(),
-            paused: self.record.condition.as_ref(),
-            question: self.record.approval_request.known(),
-            acceptance: self.record.approval.known(),
-            read_back: self.record.read_back.as_ref(),
-            paused_kinds: &self.record.paused_kinds,
-            last_verdict: self.record.current_verdict(),
-            saved: self.saved,
-            reverted_edits: reverted::json(&self.reverted),
-            damage: &self.damage,
-            waiting: self.waiting,
-            guards: self.guards.json(),
-            rewind: &self.rewind,
-            checkpoint: self.record.known_checkpoint(),
-            copied: self.record.copy_progress(),
-            demoted_source: self.former_primary.as_ref().map(former_primary_text),
-            stalled: self.is_stalled(),
-            lag_revisions: self.lag(),
-            primary,
-            standby_revision: self.record.revision,
-        };
-        document.serialize(serializer)
+        json!({
+            "link": self.link,
+            "otherLinks": self.others,
+            "role": record.role_value().map(printable),
+            "phase": record.known_checkpoint().map(|checkpoint| checkpoint.phase),
+            "leader": leader.map(|leader| &leader.holder),
+            "epoch": leader.map(|leader| leader.epoch),
+            "candidates": Vec::from_iter(record.candidates.iter().skip(1).map(|other| &other.holder)),
+            "paused": record.condition,
+            "question": record.approval_request.known(),
+            "acceptance": record.approval.known(),
+            "readBack": record.read_back,
+            "pausedKinds": record.paused_kinds,
+            "lastVerdict": record.current_verdict(),
+            "saved": self.saved,
+            "revertedEdits": reverted::json(&self.reverted),
+            "damage": self.damage,
+            "waiting": self.waiting,
+            "holds": guards.holds,
+            "gate": guards.gate,
+            "podBlock": guards.pod_block,
+            "rewind": self.rewind,
+            "checkpoint": record.known_checkpoint(),
+            "copied": record.copy_progress(),
+            "demotedSource": self.former_primary.as_ref().map(former_primary_text),
+            "stalled": self.is_stalled(),
+            "lagRevisions": self.lag(),
+            "primary": primary,
+            "standbyRevision": record.revision,
+        })
     }
-}
-
-/// A [`Status`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct StatusJson<'a> {
-    link: &'a str,
-    other_links: &'a [String],
-    role: Option<String>,
-    phase: Option<Phase>,
-    leader: Option<&'a String>,
-    epoch: Option<StandbyRevision>,
-    candidates: Vec<&'a String>,
-    paused: Option<&'a Condition>,
-    question: Option<ApprovalRequest>,
-    acceptance: Option<Approval>,
-    read_back: Option<&'a ReadBack>,
-    paused_kinds: &'a Paused,
-    last_verdict: Option<CheckRecord>,
-    saved: u64,
-    reverted_edits: RevertedEditsJson,
-    damage: &'a BTreeMap<String, Damage>,
-    waiting: u64,
-    #[serde(flatten)]
-    guards: GuardStatusJson,
-    rewind: &'a Reach,
-    checkpoint: Option<&'a Checkpoint>,
-    copied: Option<Value>,
-    demoted_source: Option<String>,
-    stalled: bool,
-    lag_revisions: Option<Revision>,
-    primary: PrimaryJson,
-    standby_revision: StandbyRevision,
-}
-
-#[derive(Serialize)]
-#[serde(untagged)]
-enum PrimaryJson {
-    Reached { cluster: ClusterId, revision: PrimaryRevision },
-    Failed { error: String },
 }
 
 #[cfg(test)]

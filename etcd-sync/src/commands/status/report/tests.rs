@@ -1,14 +1,14 @@
 use common_text::UnixMs;
 use common_text::style::{Palette, Tone};
+use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::KeyValue;
-use etcd_sync_core::link::approval::{Evidence, Topic};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Evidence, Topic};
 use etcd_sync_core::link::fact::Fact;
 use etcd_sync_core::link::fixture::checkpoint;
 use etcd_sync_core::link::foreign::DamageKind;
-use etcd_sync_core::link::state::PrimaryContact;
+use etcd_sync_core::link::state::{Checkpoint, Condition, Phase, PrimaryContact};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::snapshot::Candidate;
-use serde_json::json;
 
 use super::*;
 
@@ -96,7 +96,7 @@ Revisions     clients with watches must be restarted after a switch. A resumed
     assert_eq!(text::table(&status.positions()), expected);
     let two_links_table = Status { others: vec!["prod (/other/)".into()], ..status.clone() }.table(Palette::PLAIN);
     assert!(two_links_table.contains("\nOther pairs prod (/other/)\n"), "{two_links_table}");
-    let json = json!(status);
+    let json = status.json();
     assert_eq!((&json["lagRevisions"], &json["candidates"]), (&json!(7), &json!(["pod-b"])));
 }
 
@@ -159,7 +159,7 @@ fn paused_copy_shows_its_cause_and_progress() {
         assert!(table.contains(row), "{table}");
     }
     assert!(status.table(Palette::COLORED).contains(&Palette::COLORED.paint(Tone::Bad, "PAUSED")));
-    assert_eq!(json!(status)["lagRevisions"], Value::Null);
+    assert_eq!(status.json()["lagRevisions"], Value::Null);
 }
 
 #[test]
@@ -180,6 +180,7 @@ fn status_shows_approvals_and_saved_values() {
         evidence: Evidence::WitnessMissing { key: "/a".into(), revision: PrimaryRevision(1) },
         primary: ClusterId(0xc1),
         primary_raft: None,
+        standby_revision: None,
         groups: vec![],
         earlier: vec![],
         given_ms: UnixMs(1_500),
@@ -196,7 +197,7 @@ fn status_shows_approvals_and_saved_values() {
     ] {
         assert_shows(&pending, row);
     }
-    let json = json!(pending);
+    let json = pending.json();
     assert_eq!((&json["question"]["topic"], &json["saved"]), (&json!("other-history"), &json!(1)));
     let approved = Status {
         record: ClusterSnapshot { approval: fact(approval.clone()), ..pending.record.clone() },
@@ -234,7 +235,7 @@ fn status_lists_keys_that_other_clients_changed_or_keep_changing() {
         "{table}"
     );
     assert!(table.contains("/registry/deployments/a/web (edited, by relabeler)\n"), "{table}");
-    assert_eq!(json!(status)["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
+    assert_eq!(status.json()["damage"]["/registry/configmaps/a/0"]["touch"], "deleted");
 }
 
 #[test]
