@@ -16,7 +16,7 @@ use common_text::style::Palette;
 use common_text::{UnixMs, moment};
 use etcd_sync_model::compare::check::{Replication, SourceRole};
 use etcd_sync_model::situation::{self, not_protected};
-use etcd_sync_model::verdict::{LastCheckJson, LastCheckSummary};
+use etcd_sync_model::verdict::LastCheckSummary;
 use serde::Serialize;
 
 use super::Server;
@@ -228,7 +228,7 @@ fn url(caller: Option<&Peer>, headers: &HeaderMap) -> String {
 struct UnavailableJson<'a> {
     error: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    last: Option<LastCheckJson>,
+    last: Option<serde_json::Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     source_role: Option<SourceRole>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -13,6 +13,7 @@ use etcd_sync_core::link::state::{Checkpoint, ROLE_STANDBY, StateKeys};
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::versioned_record;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::compare::check::{Basis, CappedList, CheckReport, ComparedAt, Difference, Finding, SurplusReason};
 use crate::situation;
@@ -231,43 +232,24 @@ impl LastCheckSummary<'_> {
         format!("{headline}\n{next}  # Full report: {url}\n")
     }
 
-    pub fn json(&self) -> LastCheckJson {
+    pub fn json(&self) -> Value {
         let CheckReport { missed, surplus, .. } = self.report;
-        let keys =
-            |kept: &CappedList| kept.first.iter().take(KEYS_MAX).map(|one| one.key.to_string()).collect::<Vec<_>>();
-        LastCheckJson {
-            ended_ms: self.ended_ms,
-            contact_ms: self.contact_ms,
-            consistent: self.report.consistent(),
-            complete: self.report.complete(),
-            primary_revision: self.report.at.primary_revision,
-            keys_compared: self.report.compared,
-            missed: missed.count,
-            surplus: surplus.count,
-            unproved: self.report.unproved,
-            local_missed_keys: keys(missed),
-            local_surplus_keys: keys(surplus),
-            next: self.advice.map_or_else(|| FALLBACK_ADVICE.to_owned(), situation::AdviceReport::line),
-        }
+        let keys = |kept: &CappedList| Vec::from_iter(kept.first.iter().take(KEYS_MAX).map(|one| one.key.to_string()));
+        json!({
+            "endedMs": self.ended_ms,
+            "contactMs": self.contact_ms,
+            "consistent": self.report.consistent(),
+            "complete": self.report.complete(),
+            "primaryRevision": self.report.at.primary_revision,
+            "keysCompared": self.report.compared,
+            "missed": missed.count,
+            "surplus": surplus.count,
+            "unproved": self.report.unproved,
+            "localMissedKeys": keys(missed),
+            "localSurplusKeys": keys(surplus),
+            "next": self.advice.map_or_else(|| FALLBACK_ADVICE.to_owned(), situation::AdviceReport::line),
+        })
     }
-}
-
-/// A [`LastCheckSummary`] in a JSON document.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct LastCheckJson {
-    ended_ms: UnixMs,
-    contact_ms: Option<UnixMs>,
-    consistent: bool,
-    complete: bool,
-    primary_revision: PrimaryRevision,
-    keys_compared: u64,
-    missed: u64,
-    surplus: u64,
-    unproved: u64,
-    local_missed_keys: Vec<String>,
-    local_surplus_keys: Vec<String>,
-    next: String,
 }
 
 #[cfg(test)]

@@ -14,6 +14,8 @@ use super::SwitchObservation;
 use super::context::SwitchContext;
 use crate::checks::sources::connections::{CertificateFact, CertificateUse};
 
+type Parsed = Result<Certificate, CertificateError>;
+
 pub fn check(seen: &SwitchObservation, report: &mut Report) -> Checked {
     let certificates = Vec::from_iter(seen.certificates.iter().chain(&seen.connections.certificates));
     let now_s = i64::try_from(seen.now_ms.seconds()).unwrap_or(i64::MAX);
@@ -54,36 +56,27 @@ fn validate(seen: &SwitchObservation, fact: &CertificateFact, now_s: i64) -> Opt
         }
     };
     let subject = &certificate.subject;
-    let leftover = matches!(fact.usage, CertificateUse::Authority { others_valid: true });
     let renew = "renew it before you switch, and install the new certificate wherever it is used";
+    let end = date(certificate.not_after_s);
     if certificate.not_after_s < now_s {
         let ago = age(Duration::from_secs((now_s - certificate.not_after_s).unsigned_abs()));
-        let evidence = format!("{origin} expired on {} ({ago} ago; {subject})", date(certificate.not_after_s));
-        return Some(if leftover {
-            Finding::warn(
-                check,
-                WarningId::ExpiredCa.about(&[&origin, &date(certificate.not_after_s), &ago, &subject]),
-                evidence,
-                "other certificates in that file are valid. Remove this one when no certificate in use is signed by \
-                 it",
-            )
-        } else {
-            Finding::fail(check, evidence, renew)
-        });
+        let evidence = format!("{origin} expired on {end} ({ago} ago; {subject})");
+        if fact.usage != (CertificateUse::Authority { others_valid: true }) {
+            return Some(Finding::fail(check, evidence, renew));
+        }
+        let fix =
+            "other certificates in that file are valid. Remove this one when no certificate in use is signed by it";
+        return Some(Finding::warn(check, WarningId::ExpiredCa.about(&[origin, &end, &ago, subject]), evidence, fix));
     }
     if certificate.not_before_s > now_s {
         let evidence = format!("{origin} is not valid before {} ({subject})", date(certificate.not_before_s));
-        return Some(Finding::fail(
-            check,
-            evidence,
-            "check the clocks of this machine and of the machine that signed the certificate",
-        ));
+        let fix = "check the clocks of this machine and of the machine that signed the certificate";
+        return Some(Finding::fail(check, evidence, fix));
     }
     let left = time_left(certificate, now_s);
     (left < seen.limits.certificate_warning).then(|| {
-        let evidence = format!("{origin} expires on {} (in {}; {subject})", date(certificate.not_after_s), age(left));
-        let warning = WarningId::ExpiresSoon.about(&[&origin, &date(certificate.not_after_s), &age(left), &subject]);
-        Finding::warn(check, warning, evidence, renew)
+        let evidence = format!("{origin} expires on {end} (in {}; {subject})", age(left));
+        Finding::warn(check, WarningId::ExpiresSoon.about(&[origin, &end, &age(left), subject]), evidence, renew)
     })
 }
 
@@ -98,12 +91,10 @@ pub fn read_files(SwitchContext { options, clusters, .. }: &SwitchContext<'_>) -
     for (side, connection) in [(Side::Primary, &config.primary), (Side::Standby, &config.standby)] {
         let files = connection.options().tls.unwrap_or_default();
         if let Some(file) = &files.ca {
-            facts.extend(read_ca_bundle(&config.direction.flag(side, "cacert"), file));
+            facts.extend(authorities(&config.direction.flag(side, "cacert"), file, read(file)));
         }
         if let Some(file) = &files.cert {
-            let flag = config.direction.flag(side, "cert");
-            let found = |found| describe_certificate(&flag, file, CertificateUse::Identity, found);
-            facts.extend(read(file).into_iter().map(found));
+            facts.extend(describe(&config.direction.flag(side, "cert"), file, CertificateUse::Identity, read(file)));
         }
     }
     for (_, cluster) in clusters.each() {
@@ -122,44 +113,29 @@ fn api_server_certificates(server: &ApiServer) -> Vec<CertificateFact> {
         Some(_) => "--standby-api-cacert",
         None => "the service account's",
     };
-    ca_file(server).map(|file| read_ca_bundle(flag, &file)).unwrap_or_default()
+    ca_file(server).map(|file| authorities(flag, &file, read(&file))).unwrap_or_default()
 }
 
-fn kubeconfig_certificates(kubeconfig: &KubeconfigFile) -> Vec<CertificateFact> {
+fn kubeconfig_certificates(kubeconfig @ KubeconfigFile { file, .. }: &KubeconfigFile) -> Vec<CertificateFact> {
     let flag = "--standby-kubeconfig";
-    let authorities = kubeconfig.authorities.iter().map(|der| parse(der)).collect();
-    let mut facts = describe_ca_bundle(flag, &kubeconfig.file, authorities);
-    let client = kubeconfig.client.as_ref().map(|pem| match pem {
-        Ok(pem) => parse_pem(pem),
-        Err(error) => vec![Err(CertificateError::Encoding(error.to_string()))],
-    });
-    let identity = |found| describe_certificate(flag, &kubeconfig.file, CertificateUse::Identity, found);
-    facts.extend(client.into_iter().flatten().map(identity));
+    let client = match &kubeconfig.client {
+        Some(Ok(pem)) => parse_pem(pem),
+        Some(Err(error)) => vec![Err(CertificateError::Encoding(error.to_string()))],
+        None => Vec::new(),
+    };
+    let mut facts = authorities(flag, file, kubeconfig.authorities.iter().map(|der| parse(der)).collect());
+    facts.extend(describe(flag, file, CertificateUse::Identity, client));
     facts
 }
 
-fn read_ca_bundle(flag: &str, file: &Path) -> Vec<CertificateFact> {
-    describe_ca_bundle(flag, file, read(file))
-}
-
 /// Describes a CA bundle, in which an expired certificate may be left over from a renewal.
-fn describe_ca_bundle(
-    flag: &str,
-    file: &Path,
-    found: Vec<Result<Certificate, CertificateError>>,
-) -> Vec<CertificateFact> {
+fn authorities(flag: &str, file: &Path, found: Vec<Parsed>) -> Vec<CertificateFact> {
     let now_s = now_ms().seconds() as i64;
-    let valid = |one: &Certificate| (one.not_before_s..=one.not_after_s).contains(&now_s);
-    let others_valid = found.iter().flatten().any(valid);
-    let usage = CertificateUse::Authority { others_valid };
-    found.into_iter().map(|found| describe_certificate(flag, file, usage, found)).collect()
+    let others_valid = found.iter().flatten().any(|one| (one.not_before_s..=one.not_after_s).contains(&now_s));
+    describe(flag, file, CertificateUse::Authority { others_valid }, found)
 }
 
-fn describe_certificate(
-    flag: &str,
-    file: &Path,
-    usage: CertificateUse,
-    found: Result<Certificate, CertificateError>,
-) -> CertificateFact {
-    CertificateFact { origin: format!("{flag} {}", file.display()), usage, found }
+fn describe(flag: &str, file: &Path, usage: CertificateUse, found: Vec<Parsed>) -> Vec<CertificateFact> {
+    let origin = format!("{flag} {}", file.display());
+    found.into_iter().map(|found| CertificateFact { origin: origin.clone(), usage, found }).collect()
 }

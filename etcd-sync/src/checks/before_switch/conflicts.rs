@@ -41,11 +41,7 @@ fn findings_for_report(ConflictsFact { report, is_from_copies }: &ConflictsFact,
         notes.push("Only the standby's data was searched.");
     }
     notes.extend(report.not_looked_into.iter().map(String::as_str));
-    let mut notes = notes.join(" ");
-    if let Some(first) = notes.get_mut(..1) {
-        first.make_ascii_lowercase();
-        findings.push(Finding::pass(Check::Conflicts, notes.trim_end_matches('.')));
-    }
+    findings.extend((!notes.is_empty()).then(|| Finding::pass(Check::Conflicts, as_phrase(&notes.join(" ")))));
     findings
 }
 
@@ -58,7 +54,7 @@ fn findings_for_group(group: &Group, level: Level, named_max: usize) -> Vec<Find
         if is_harmless {
             Finding::pass(Check::Conflicts, evidence)
         } else {
-            Finding::warn(Check::Conflicts, warning, evidence, as_remedy(fix))
+            Finding::warn(Check::Conflicts, warning, evidence, as_phrase(fix))
         }
     };
     let describe = |Example { key, standby_keys, detail, .. }: &Example| {
@@ -82,13 +78,13 @@ fn findings_for_group(group: &Group, level: Level, named_max: usize) -> Vec<Find
     findings
 }
 
-/// Formats a sentence as a remedy: lower-case start, no final period.
-fn as_remedy(sentence: &str) -> String {
-    let mut remedy = sentence.trim_end_matches('.').to_owned();
-    if let Some(first) = remedy.get_mut(..1) {
+/// Formats a sentence as a part of a finding: lower-case start, no final period.
+fn as_phrase(sentence: &str) -> String {
+    let mut phrase = sentence.trim_end_matches('.').to_owned();
+    if let Some(first) = phrase.get_mut(..1) {
         first.make_ascii_lowercase();
     }
-    remedy
+    phrase
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
 use axum::http::{Request, StatusCode};
 use common_kms::Encryption;
 use common_kube::ApiServer;
@@ -18,7 +18,7 @@ use etcd_sync_model::findings::Observed;
 use etcd_sync_model::findings::comparison::{Compared, Comparison, LastComparison};
 use etcd_sync_model::read_error::ReadError;
 use etcd_sync_model::verdict::CheckRecord;
-use etcd_sync_pair::compare::exact::{Baseline, CheckError, CompareOptions};
+use etcd_sync_pair::compare::exact::{Baseline, CompareOptions};
 use etcd_sync_pair::compare::follow::FollowError;
 use etcd_sync_pair::compare::verdict::remove_arrived;
 use etcd_sync_pair::pair::Pair;
@@ -37,15 +37,6 @@ const MONITOR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The longest wait for the standby to be consistent with a revision of the primary. During a copy, it never is.
 const CONSISTENCY_WAIT_MAX: Duration = Duration::from_secs(10);
-
-/// A failure to compare the clusters.
-#[derive(Debug, thiserror::Error)]
-pub enum ComparisonError {
-    #[error("the comparison did not finish within {0:?}; use a longer --timeout")]
-    TimedOut(Duration),
-    #[error("{0}")]
-    Failed(CheckError),
-}
 
 pub struct ComparisonOutcome {
     pub compared: Compared,
@@ -143,7 +134,7 @@ pub async fn compare_values(
     scope: &Scope,
     encryption: &Encryption,
     limit: Duration,
-) -> Result<(CheckReport, Result<Baseline, FollowError>), ComparisonError> {
+) -> Result<(CheckReport, Result<Baseline, FollowError>)> {
     compare(pair, scope, encryption, limit, &|_| {}).await
 }
 
@@ -153,7 +144,7 @@ async fn compare(
     encryption: &Encryption,
     limit: Duration,
     inspect: &(dyn Fn(&Chunk) + Sync),
-) -> Result<(CheckReport, Result<Baseline, FollowError>), ComparisonError> {
+) -> Result<(CheckReport, Result<Baseline, FollowError>)> {
     let options = CompareOptions {
         scope,
         encryption,
@@ -166,8 +157,8 @@ async fn compare(
     };
     let mismatched = BTreeSet::new();
     match tokio::time::timeout(limit, pair.compare(&options, &mismatched, inspect)).await {
-        Ok(compared) => compared.map_err(ComparisonError::Failed),
-        Err(_) => Err(ComparisonError::TimedOut(limit)),
+        Ok(compared) => compared.map_err(|error| anyhow!("{error}")),
+        Err(_) => bail!("the comparison did not finish within {limit:?}; use a longer --timeout"),
     }
 }
 

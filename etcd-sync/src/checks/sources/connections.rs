@@ -76,6 +76,7 @@ pub struct Inspection {
     pub ports: Vec<PortFact>,
 }
 
+#[derive(Clone)]
 struct Server {
     label: String,
     host: String,
@@ -126,20 +127,8 @@ pub async fn responding_server(config: &Config, pair: &Pair, other_api_server: O
 /// The platform's web console, which shares the API server's VIP.
 fn web_console(servers: &[Server]) -> Option<Server> {
     let api_server = servers.iter().find(|server| !server.is_etcd && server.port != 443)?;
-    let host = api_server.host.clone();
-    let proxy = api_server.proxy.clone();
-    let label = format!("the primary's page at {host}");
-    Some(Server {
-        label,
-        host,
-        port: 443,
-        tls: true,
-        side: Side::Primary,
-        is_etcd: false,
-        name: None,
-        client: None,
-        proxy,
-    })
+    let label = format!("the primary's page at {}", api_server.host);
+    Some(Server { label, port: 443, name: None, ..api_server.clone() })
 }
 
 fn servers(config: &Config, clusters: &ApiClients, pair: &Pair) -> Vec<Server> {
@@ -202,11 +191,8 @@ async fn inspect(server: &Server) -> Inspection {
     if server.is_etcd {
         let host = if server.host.contains(':') { format!("[{}]", server.host) } else { server.host.clone() };
         let address = format!("{host}:{}", server.port);
-        inspection.ports.push(PortFact {
-            side: server.side,
-            address,
-            connect_error: connected.as_ref().err().map(ToString::to_string),
-        });
+        let connect_error = connected.as_ref().err().map(ToString::to_string);
+        inspection.ports.push(PortFact { side: server.side, address, connect_error });
     }
     let Ok(stream) = connected else { return inspection };
     if !server.tls {

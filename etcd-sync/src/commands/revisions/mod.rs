@@ -23,12 +23,12 @@ use etcd_sync_pair::record::snapshot::read_snapshot;
 
 use self::flags::RevisionsArgs;
 use self::plan::{
-    Layout, Member, RevisionsRefusal, SCRIPT_NAME, Script, ScriptOutput, Step, announce_restore_txn, steps,
+    Layout, Member, RevisionsRefusal, RevisionsReport, SCRIPT_NAME, Script, ScriptOutput, announce_restore_txn, steps,
 };
 use crate::checks::revisions::Revisions;
 use crate::flags::output::FileOrStdout;
 use crate::output::site::Site;
-use crate::output::{CommandOutcome, CommandReport, Ending, print, private_file, refuse};
+use crate::output::{CommandOutcome, Ending, print, private_file, refuse};
 
 /// Reports both clusters' revisions. Exits with code 1 if the standby's is too low.
 pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
@@ -38,14 +38,9 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let primary = pair.primary.identity().await.context("the primary's revision cannot be read")?;
     let record = read_snapshot(&pair.standby, &pair.keys).await.context("the standby's record cannot be read")?;
     let revisions = Revisions { primary: PrimaryRevision(primary.revision), standby: record.revision };
+    let site = Site::standby(&config);
     if revisions.watches_can_resume() {
-        let report = RevisionsReport {
-            site: Site::standby(&config),
-            revisions,
-            steps: Vec::new(),
-            is_announced: false,
-            script: None,
-        };
+        let report = RevisionsReport { site, revisions, steps: Vec::new(), is_announced: false, script: None };
         return Ok(Ending::new(report, Ok(CommandOutcome::Success)));
     }
     if !matches!(record.role(), Role::None | Role::Standby) {
@@ -59,7 +54,7 @@ pub async fn run(config: Config, options: RevisionsArgs) -> Result<Ending> {
     let layout = layout(&config, &pair.standby, options.layout).await?;
     let steps = steps(layout, &members, revisions.standby.get(), revisions.bump(), is_announced).or_else(refuse)?;
 
-    let mut report = RevisionsReport { site: Site::standby(&config), revisions, steps, is_announced, script: None };
+    let mut report = RevisionsReport { site, revisions, steps, is_announced, script: None };
     if options.prepare {
         let cluster_id = pair.standby.identity().await.context("the standby's cluster ID cannot be read")?.cluster_id;
         let role_revision =
@@ -91,26 +86,6 @@ fn write_script(text: &str, options: &RevisionsArgs) -> Result<ScriptOutput> {
             Ok(written.unwrap_or(ScriptOutput::Unwritten))
         }
         (None, None) => Ok(ScriptOutput::Unwritten),
-    }
-}
-
-struct RevisionsReport {
-    /// The standby.
-    site: Site,
-    revisions: Revisions,
-    /// The steps that raise the standby's revision.
-    steps: Vec<Step>,
-    is_announced: bool,
-    script: Option<ScriptOutput>,
-}
-
-impl CommandReport for RevisionsReport {
-    fn text(&self) -> String {
-        self.revisions.text(&self.steps, self.is_announced, self.script.as_ref(), &self.site)
-    }
-
-    fn json(&self) -> serde_json::Value {
-        self.revisions.json(&self.steps, self.is_announced, self.script.as_ref())
     }
 }
 

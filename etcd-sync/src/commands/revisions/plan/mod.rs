@@ -11,6 +11,7 @@ use etcd_sync_core::link::state::StateKeys;
 use serde_json::{Value, json};
 
 use crate::checks::revisions::Revisions;
+use crate::output::CommandReport;
 use crate::output::site::Site;
 use crate::output::text::paragraph;
 
@@ -34,11 +35,24 @@ impl Revisions {
     pub fn mark(&self, now_ms: UnixMs) -> BandMark {
         BandMark { format: BandMark::FORMAT, revision: self.standby, bump: self.bump(), at_ms: now_ms }
     }
+}
 
-    /// Renders the report. `marked` is whether the restore was announced.
-    pub fn text(&self, steps: &[Step], marked: bool, script: Option<&ScriptOutput>, site: &Site) -> String {
-        let mut text = format!("Revisions: {}.\n", self.line());
-        if self.watches_can_resume() {
+pub struct RevisionsReport {
+    /// The standby.
+    pub site: Site,
+    pub revisions: Revisions,
+    /// The steps that raise the standby's revision.
+    pub steps: Vec<Step>,
+    /// The synchronizer expects the restore.
+    pub is_announced: bool,
+    pub script: Option<ScriptOutput>,
+}
+
+impl CommandReport for RevisionsReport {
+    fn text(&self) -> String {
+        let RevisionsReport { site, revisions, steps, is_announced, script } = self;
+        let mut text = format!("Revisions: {}.\n", revisions.line());
+        if revisions.watches_can_resume() {
             return text;
         }
         text += "\n";
@@ -50,7 +64,7 @@ impl Revisions {
              Kubernetes or systemd does. The data directory and the service name in these commands are assumed from \
              --layout: check them first."
         ));
-        if marked {
+        if *is_announced {
             text += "The synchronizer expects this restore within the next hour.\n";
         }
         if let Some(script) = script {
@@ -68,15 +82,15 @@ impl Revisions {
         text
     }
 
-    pub fn json(&self, steps: &[Step], marked: bool, script: Option<&ScriptOutput>) -> Value {
+    fn json(&self) -> Value {
         let mut document = json!({
-            "primaryRevision": self.primary,
-            "standbyRevision": self.standby,
-            "clientsSurvive": self.watches_can_resume(),
-            "marked": marked,
-            "steps": steps,
+            "primaryRevision": self.revisions.primary,
+            "standbyRevision": self.revisions.standby,
+            "clientsSurvive": self.revisions.watches_can_resume(),
+            "marked": self.is_announced,
+            "steps": self.steps,
         });
-        if let Some(ScriptOutput::File(path)) = script {
+        if let Some(ScriptOutput::File(path)) = &self.script {
             document["script"] = json!(path);
         }
         document

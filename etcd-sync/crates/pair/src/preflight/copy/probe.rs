@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use common_kube::{Cluster, Error};
+use common_kube::Error;
 use etcd_sync_config::ApiServers;
 use etcd_sync_model::read_error::ReadError;
 use k8s_openapi::api::core::v1::Secret;
@@ -74,9 +74,22 @@ fn namespace(servers: &ApiServers) -> String {
         .unwrap_or_else(|| "kube-system".to_owned())
 }
 
+/// Creates an empty Secret, samples its stored value, and deletes it.
 async fn probe(clients: Clients<'_>, namespace: &str) -> Result<Sample, ProbeError> {
     let cluster = clients.api_servers.standby_cluster().await?.ok_or(ProbeError::NoAddress)?;
-    with_probe(&cluster, namespace, read_stored(clients, namespace)).await?
+    let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
+    let what = format!("create and delete the Secret {namespace}/{PROBE}");
+    let delete = async || match api.delete(PROBE, &DeleteParams::default()).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+        deleted => deleted.map(drop),
+    };
+    // Remove a leftover from an interrupted run.
+    cluster.request(&what, delete()).await?;
+    let metadata = ObjectMeta { name: Some(PROBE.to_owned()), ..ObjectMeta::default() };
+    cluster.request(&what, api.create(&PostParams::default(), &Secret { metadata, ..Secret::default() })).await?;
+    let stored = read_stored(clients, namespace).await;
+    cluster.request(&what, delete()).await?;
+    stored
 }
 
 /// Reads the test Secret from the standby's etcd.
@@ -89,23 +102,4 @@ async fn read_stored(clients: Clients<'_>, namespace: &str) -> Result<Sample, Pr
         }
     }
     Err(ProbeError::NotStored)
-}
-
-/// Creates an empty Secret, awaits `inspect`, and deletes the Secret.
-async fn with_probe<T>(cluster: &Cluster, namespace: &str, inspect: impl Future<Output = T>) -> Result<T, Error> {
-    let api: Api<Secret> = Api::namespaced(cluster.client(), namespace);
-    let error_context = format!("create and delete the Secret {namespace}/{PROBE}");
-    let delete = async || match api.delete(PROBE, &DeleteParams::default()).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-        deleted => deleted.map(drop),
-    };
-    // Remove a leftover from an interrupted run.
-    cluster.request(&error_context, delete()).await?;
-    let metadata = ObjectMeta { name: Some(PROBE.to_owned()), ..ObjectMeta::default() };
-    cluster
-        .request(&error_context, api.create(&PostParams::default(), &Secret { metadata, ..Secret::default() }))
-        .await?;
-    let inspection = inspect.await;
-    cluster.request(&error_context, delete()).await?;
-    Ok(inspection)
 }
