@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common_object::encryption::EncryptedResources;
-use etcd_sync_catalog_core::decode::{Options, Secrets};
+use etcd_sync_catalog_core::decode::Options;
 use etcd_sync_catalog_core::feed::Feed;
 use etcd_sync_catalog_core::fill::{Evidence, Identity};
 use etcd_sync_core::link::band::BandMark;
@@ -37,29 +36,7 @@ pub(crate) struct Settings {
     pub scope: String,
     pub redaction: BTreeMap<String, String>,
     /// The decoder options, saved so that `check` decodes as the feed does.
-    #[serde(with = "StoredOptions")]
     pub decoder: Options,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Options", rename_all = "camelCase")]
-struct StoredOptions {
-    #[serde(with = "StoredSecrets")]
-    secrets: Secrets,
-    redact: Vec<String>,
-    exclude_data: Vec<String>,
-    exclude_resources: Vec<String>,
-    keep_managed_fields: bool,
-    #[serde(default)]
-    encrypted: EncryptedResources,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Secrets", rename_all = "lowercase")]
-enum StoredSecrets {
-    Keys,
-    Omit,
-    Whole,
 }
 
 impl Resume {

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use aws_lc_rs::digest::{SHA256, digest};
 use common_object::encryption::EncryptedResources;
 use common_text::names::NameRule;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::annotations;
 use crate::kind::{GroupResource, Kind};
@@ -22,7 +22,8 @@ static ENCRYPTED: LazyLock<ResourceRules> = LazyLock::new(|| ResourceRules {
 });
 
 /// Storage mode for Secrets.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Secrets {
     /// Stores their keys without values.
     #[default]
@@ -33,8 +34,9 @@ pub enum Secrets {
     Whole,
 }
 
-/// Redaction and exclusion options.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Redaction and exclusion options. The catalog stores them with each feed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Options {
     pub secrets: Secrets,
     /// More paths to redact, each as `GROUP/RESOURCE:PATH`.
@@ -130,11 +132,16 @@ impl Policy {
         resource: &GroupResource,
         is_encrypted: bool,
     ) -> impl Iterator<Item = &ResourceRules> + use<'_> {
-        let GroupResource { group, resource: name } = resource;
-        // The rules of Secrets are complete, and keep their `type`.
-        let is_exempt = self.secrets == Secrets::Whole || group.is_empty() && name == "secrets";
-        let hides_all = !is_exempt && (is_encrypted || self.encrypted.contains(name, group));
+        let is_encrypted = is_encrypted || self.encrypted.contains(&resource.resource, &resource.group);
+        let hides_all = is_encrypted && self.hides_all_if_encrypted(resource);
         self.rules_for(resource).into_iter().chain(hides_all.then(|| &*ENCRYPTED))
+    }
+
+    /// Whether all values of a resource's objects are emptied if etcd stores them encrypted.
+    pub fn hides_all_if_encrypted(&self, resource: &GroupResource) -> bool {
+        // The rules of Secrets are complete, and keep their `type`.
+        let is_secret = resource.group.is_empty() && resource.resource == "secrets";
+        self.secrets != Secrets::Whole && !is_secret
     }
 
     /// Treats every object of a resource as redacted.

@@ -2,7 +2,6 @@
 
 use std::sync::LazyLock;
 
-use common_object::encryption::EncryptedResources;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -29,8 +28,8 @@ static NOT_REDACTED: LazyLock<[String; 2]> = LazyLock::new(|| [Secrets::Whole, S
 pub fn is_redacted(feed: &Feed, resource: &GroupResource) -> bool {
     let name = resource.to_string();
     let has_encryption_rules = recorded_options(feed).is_some_and(|options| {
-        let count = |is_encrypted| built_in(options.secrets).policy.rules_for_object(resource, is_encrypted).count();
-        options.encrypted.contains(&resource.resource, &resource.group) && count(true) > count(false)
+        options.encrypted.contains(&resource.resource, &resource.group)
+            && built_in(options.secrets).policy.hides_all_if_encrypted(resource)
     });
     match recorded_fingerprint(feed, &name) {
         _ if has_encryption_rules => true,
@@ -145,19 +144,5 @@ fn resources_with_changed_rules(feed: &Feed) -> impl Iterator<Item = &str> {
 }
 
 fn recorded_options(feed: &Feed) -> Option<Options> {
-    let recorded = &feed.resume["settings"]["decoder"];
-    let list = |key: &str| Vec::<String>::deserialize(&recorded[key]).ok();
-    let secrets = match recorded["secrets"].as_str()? {
-        "whole" => Secrets::Whole,
-        "omit" => Secrets::Omit,
-        _ => Secrets::Keys,
-    };
-    Some(Options {
-        secrets,
-        redact: list("redact")?,
-        exclude_data: list("excludeData")?,
-        exclude_resources: list("excludeResources")?,
-        encrypted: EncryptedResources::deserialize(&recorded["encrypted"]).unwrap_or_default(),
-        ..Options::default()
-    })
+    Options::deserialize(&feed.resume["settings"]["decoder"]).ok()
 }
