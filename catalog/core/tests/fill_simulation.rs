@@ -6,6 +6,7 @@ use std::ops::AddAssign;
 
 use bytes::Bytes;
 use common_etcd_core::kv::{Event, KeyValue, Revision};
+use common_etcd_core::pager::ReadId;
 use common_etcd_core::request::{Page, ReadRange};
 use etcd_sync_catalog_core::fill::{Layout, Sequencer, Step, row_key};
 use etcd_sync_core::link::state::StateKeys;
@@ -72,8 +73,8 @@ struct World {
     head: Revision,
     // The network
     delivered: usize,
-    request: Option<ReadRange>,
-    response: Option<Page>,
+    requests: Vec<(ReadId, ReadRange)>,
+    responses: Vec<(ReadId, Page)>,
     // The feed and its database
     sequencer: Sequencer,
     rows: Rows,
@@ -98,8 +99,8 @@ impl World {
             log: Vec::new(),
             head: 1,
             delivered: 0,
-            request: None,
-            response: None,
+            requests: Vec::new(),
+            responses: Vec::new(),
             // A row from an earlier prefix.
             rows: [("/kubernetes/pods/n/old".to_owned(), 1)].into(),
             written: BTreeSet::new(),
@@ -117,8 +118,8 @@ impl World {
             match self.random.below(100) {
                 0 => self.restart(false),
                 1 => self.restart(true),
-                2 if self.request.take().is_some() => self.sequencer.on_too_large(),
-                3 if self.response.take().is_some() => self.sequencer.on_timeout(),
+                2 if !self.requests.is_empty() => self.sequencer.on_too_large(self.requests.remove(0).0),
+                3 if !self.responses.is_empty() => self.sequencer.on_timeout(self.responses.remove(0).0),
                 4..30 => self.write(),
                 30..55 => self.deliver(),
                 55..80 => self.read(),
@@ -143,7 +144,7 @@ impl World {
         for key in keys {
             let (revision, value) = (self.head, Bytes::from(vec![0; 1 + self.random.below(200)]));
             if self.random.below(2) == 0 && self.keys.remove(&key).is_some() {
-                let is_read = self.response.iter().flat_map(|page| &page.kvs).any(|kv| kv.key == key);
+                let is_read = self.responses.iter().flat_map(|(_, page)| &page.kvs).any(|kv| kv.key == key);
                 self.coverage.deletions_in_a_page_in_flight += u64::from(is_read);
                 self.log.push(Event::Delete { key, revision });
             } else {
@@ -170,7 +171,7 @@ impl World {
             self.move_to(self.head);
             self.is_complete = false;
         }
-        (self.request, self.response, self.delivered) = (None, None, self.expected.1);
+        (self.requests, self.responses, self.delivered) = (Vec::new(), Vec::new(), self.expected.1);
         self.written.clear();
         self.sequencer = if self.is_complete {
             Sequencer::new(self.layout.clone(), self.position)
@@ -193,18 +194,20 @@ impl World {
         self.sequencer.on_events(events, is_complete).unwrap();
     }
 
-    /// Advances the simulated range read by one step: sends the request, executes it, or delivers the response.
+    /// Sends the requests that are due. Then executes any request, or delivers any response.
     fn read(&mut self) {
-        if let Some(page) = self.response.take() {
-            self.sequencer.on_page(page, 1).unwrap();
-        } else if let Some(ReadRange { range, limit, revision, .. }) = self.request.take() {
+        self.requests.extend(std::iter::from_fn(|| self.sequencer.next_read()));
+        let index = self.random.below((self.responses.len() + self.requests.len()).max(1));
+        if index < self.responses.len() {
+            let (id, page) = self.responses.remove(index);
+            self.sequencer.on_page(id, page, 1).unwrap();
+        } else if !self.requests.is_empty() {
+            let (id, ReadRange { range, limit, revision, .. }) = self.requests.remove(index - self.responses.len());
             assert_eq!(revision, 0, "a compaction must not stop a fill");
             let all = self.keys.range(range.start.clone()..).take_while(|(key, _)| range.contains(key));
             let count = all.clone().count() as i64;
             let kvs = all.take(limit as usize).map(|(_, kv)| kv.clone()).collect();
-            self.response = Some(Page { kvs, more: count > limit, count, revision: self.head });
-        } else {
-            self.request = self.sequencer.next_read();
+            self.responses.push((id, Page { kvs, more: count > limit, count, revision: self.head }));
         }
     }
 
@@ -292,6 +295,32 @@ fn sequencer_rejects_events_and_pages_older_than_its_position() {
     let deletion = |key: &'static str| vec![Event::Delete { key: key.into(), revision: 10 }];
     assert!(sequencer.on_events(deletion("/other/key"), true).is_ok());
     assert!(sequencer.on_events(deletion("/registry/pods/n/a"), true).is_err());
-    sequencer.next_read().unwrap();
-    assert!(sequencer.on_page(Page { kvs: Vec::new(), more: false, count: 0, revision: 9 }, 1).is_err());
+    let (id, _) = sequencer.next_read().unwrap();
+    assert!(sequencer.on_page(id, Page { kvs: Vec::new(), more: false, count: 0, revision: 9 }, 1).is_err());
+}
+
+#[test]
+fn distant_fill_needs_fewer_round_trips_than_pages() {
+    let mut sequencer = Sequencer::with_fill(World::new(1).layout, 1, 1 << 20);
+    let value = Bytes::from(vec![0; 6_000]);
+    let pod = |number: usize| {
+        let key = format!("/registry/pods/team-{}/web-{number}", number % 500).into();
+        KeyValue { key, value: value.clone(), create_revision: 1, mod_revision: 1, lease: 0 }
+    };
+    let mut pods = Vec::from_iter((0..40_000).map(pod));
+    pods.sort_by(|a, b| a.key.cmp(&b.key));
+    let mut round_trips = 0;
+    let mut pages = 0;
+    while sequencer.progress().is_some() {
+        round_trips += 1;
+        assert!(round_trips < 1_000, "the fill does not end");
+        for (id, ReadRange { range, limit, .. }) in Vec::from_iter(std::iter::from_fn(|| sequencer.next_read())) {
+            let rest = &pods[pods.partition_point(|kv| kv.key < range.start)..];
+            let count = rest.partition_point(|kv| range.contains(&kv.key)) as i64;
+            let kvs = rest[..count.min(limit) as usize].to_vec();
+            sequencer.on_page(id, Page { kvs, more: count > limit, count, revision: 1 }, 100).unwrap();
+        }
+        pages += std::iter::from_fn(|| sequencer.next_step()).filter(|step| matches!(step, Step::Page(_))).count();
+    }
+    assert!(round_trips < pages, "{round_trips} round trips for {pages} pages");
 }

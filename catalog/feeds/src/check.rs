@@ -79,7 +79,7 @@ pub(crate) async fn compare(
     let revision = feed.position.revision;
     let report = CheckReport { cluster: site.name.clone(), timeline, revision, ..CheckReport::default() };
     let mut comparison = Comparison { report, ..Comparison::default() };
-    let mut scan = Scan::new(site, &site.etcd, &site.layout.object_ranges(), revision);
+    let mut scan = Scan::new(site, &site.etcd, site.layout.object_ranges(), revision);
     while let Some(page) = scan.next().await? {
         rows.decryption.prepare(page.kvs.iter()).await;
         for kv in &page.kvs {

@@ -13,7 +13,7 @@ mod lag;
 mod limits;
 mod link;
 mod mirror;
-mod page_reader;
+mod pacer;
 mod pair;
 mod resume;
 mod roles;

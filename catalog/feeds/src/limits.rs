@@ -21,6 +21,8 @@ pub(crate) enum RateLimit {
 #[derive(Debug)]
 pub(crate) struct ReadLimits {
     fixed: ReadLimiter,
+    /// Whether `fixed` limits anything.
+    pub has_fixed_rate: bool,
     /// The base rates of the limits that adapt, if any does.
     adaptive: Option<ReadLimiter>,
 }
@@ -57,6 +59,7 @@ impl ReadLimits {
         let bytes = bytes.rates(BASE_BYTES_PER_SECOND);
         ReadLimits {
             fixed: ReadLimiter::new(keys.0, bytes.0),
+            has_fixed_rate: keys.0 > 0 || bytes.0 > 0,
             adaptive: is_adaptive.then(|| ReadLimiter::new(keys.1, bytes.1)),
         }
     }

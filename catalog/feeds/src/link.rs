@@ -43,7 +43,7 @@ pub(crate) async fn read(
         let edited = entry_name(&keys.edited_prefix);
         record.entries.retain(|name, _| !name.starts_with(&edited));
     }
-    let mut scan = Scan::new(site, etcd, &[KeyRange::prefix(&keys.edited_prefix)], at);
+    let mut scan = Scan::new(site, etcd, vec![KeyRange::prefix(&keys.edited_prefix)], at);
     while let Some(page) = scan.next().await? {
         page.kvs.iter().for_each(|kv| update(record, keys, &kv.key, Some(&kv.value)));
     }

@@ -83,7 +83,7 @@ impl Mirror {
         let out_of_scope_ranges = site.scope.bulk_out_of_scope();
         let ranges: Vec<KeyRange> =
             crds.iter().cloned().chain(non_crd_ranges.flat_map(|range| range.without(&out_of_scope_ranges))).collect();
-        let mut scan = Scan::new(site, &standby, &ranges, revision);
+        let mut scan = Scan::new(site, &standby, ranges, revision);
         let mut done = 0;
         while let Some(page) = scan.next().await? {
             rows.decryption.prepare(page.kvs.iter()).await;
@@ -91,7 +91,7 @@ impl Mirror {
                 add_copy(site, writer, rows, kv, &local_keys);
             }
             done += page.kvs.len() as u64;
-            writer.feed.fill = Some(FillProgress { done, total: scan.expected_keys() });
+            writer.feed.fill = Some(FillProgress { done, total: scan.expected_keys });
             writer.start_commit().await?;
         }
         writer.sweep("", None, start_position).await?;
@@ -129,7 +129,7 @@ async fn local_keys(
     standby: &Etcd,
     revision: Revision,
 ) -> Result<HashSet<Vec<u8>>, Interruption> {
-    let mut scan = Scan::new(site, standby, &[KeyRange::prefix(&site.keys.local_prefix)], revision);
+    let mut scan = Scan::new(site, standby, vec![KeyRange::prefix(&site.keys.local_prefix)], revision);
     let mut keys = HashSet::new();
     while let Some(page) = scan.next().await? {
         keys.extend(page.kvs.iter().filter_map(|entry| site.keys.local_key(&entry.key)).map(|key| key.to_vec()));

@@ -1,49 +1,38 @@
-//! Paged reads.
+//! Paged reads at one revision.
 
-use common_etcd::{Error, Etcd};
+use common_etcd::{Error, Etcd, Pages, ScanOptions};
 use common_etcd_core::kv::{KeyRange, Revision};
-use common_etcd_core::pager::{Backlog, Pager, PagerOptions, RangePage};
+use common_etcd_core::request::Page;
 
-use crate::page_reader::PageReader;
+use crate::pacer::Pacer;
 use crate::site::ClusterFeedConfig;
 
-/// The usual size of a page. As JSON, it fits into one batch.
-pub(crate) const PAGE_BYTES: usize = 1 << 20;
+const FIRST_PAGE_KEYS: i64 = 100;
 
-/// Reads ranges in key order at one revision, within the site's read limits.
+/// Reads ranges in key order, within the site's read limits.
 pub(crate) struct Scan<'a> {
-    reader: PageReader<'a>,
-    pager: Pager,
+    pages: Pages,
+    pacer: Pacer<'a>,
+    /// The number of keys in the ranges that the scan has started reading.
+    pub expected_keys: u64,
 }
 
 impl<'a> Scan<'a> {
-    pub fn new(site: &'a ClusterFeedConfig, etcd: &'a Etcd, ranges: &[KeyRange], revision: Revision) -> Scan<'a> {
-        let options =
-            PagerOptions { revision, ordered_ranges: ranges.len(), page_bytes_max: PAGE_BYTES, ..Default::default() };
-        Scan { reader: PageReader::new(&site.limits, etcd), pager: Pager::new(ranges, options) }
+    pub fn new(site: &'a ClusterFeedConfig, etcd: &'a Etcd, ranges: Vec<KeyRange>, revision: Revision) -> Scan<'a> {
+        let is_paced = site.limits.has_fixed_rate;
+        let options = ScanOptions { limit: FIRST_PAGE_KEYS, revision, is_paced, ..ScanOptions::default() };
+        Scan { pages: etcd.scan(ranges, options), pacer: Pacer::new(&site.limits, etcd), expected_keys: 0 }
     }
 
     /// The next page; `None` after the last one.
-    pub async fn next(&mut self) -> Result<Option<RangePage>, Error> {
-        while let Some((id, request)) = self.pager.next_read(Backlog::default()) {
-            self.reader.throttle().await;
-            let can_shrink = request.limit > 1;
-            let result = self.reader.read(request).await;
-            match self.reader.record(result) {
-                Ok((page, took_ms)) => {
-                    if let Some(page) = self.pager.on_response(id, page, took_ms) {
-                        return Ok(Some(page));
-                    }
-                }
-                Err(Error::MessageTooLarge { .. }) if can_shrink => self.pager.on_too_large(id),
-                Err(error) => return Err(error),
-            }
+    pub async fn next(&mut self) -> Result<Option<Page>, Error> {
+        self.pacer.throttle().await;
+        if self.expected_keys > 0 {
+            self.pacer.start_probe();
         }
-        Ok(None)
-    }
-
-    /// The expected number of keys in the ranges that the scan has started reading.
-    pub fn expected_keys(&self) -> u64 {
-        self.pager.expected_keys()
+        let Some(page) = self.pages.next().await? else { return Ok(None) };
+        self.pacer.record(&page);
+        self.expected_keys += page.count.unsigned_abs();
+        Ok(Some(page))
     }
 }

@@ -1,7 +1,8 @@
 //! Merges the pages of a fill with a watch.
 //!
 //! Pages are read at the newest revision, so no compaction can stop a fill. A page read at revision P is written when the
-//! changes up to exactly P are written. It therefore cannot restore a deleted object.
+//! changes up to exactly P are written. It therefore cannot restore a deleted object. Several reads can be in
+//! flight, and their pages are written in the order of their revisions.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,6 +13,10 @@ use common_etcd_core::request::{Page, ReadRange};
 
 use super::layout::{Layout, row_key};
 use crate::feed::FillProgress;
+
+/// Pages in flight from a nearby etcd, and the pages that are added to cover a round trip of 100 ms.
+const LANES: usize = 2;
+const EXTRA_LANES_MAX: usize = 7;
 
 /// Orders watch events and range reads into database writes. The caller passes in watch messages and the responses to
 /// [`Sequencer::next_read`], and performs each [`Step`] in order.
@@ -61,20 +66,14 @@ pub struct Diverged {
 #[derive(Debug)]
 struct Fill {
     pager: Pager,
-    read: Read,
+    /// The reads in flight, each with the lowest revision that its page can have. No later change may be applied.
+    in_flight: Vec<(ReadId, Revision)>,
+    /// The pages that wait until the watch reaches their revisions, oldest first.
+    arrived: VecDeque<RangePage>,
     unread: Vec<KeyRange>,
     /// Ranges whose stale rows are not yet deleted, split at the resource prefixes seen so far.
     unswept: Vec<KeyRange>,
     keys_read: u64,
-}
-
-#[derive(Debug)]
-enum Read {
-    Idle,
-    /// The page's revision is still unknown, so no change may be applied.
-    InFlight(ReadId),
-    /// The page is buffered until the watch reaches its revision.
-    Arrived(RangePage),
 }
 
 impl Sequencer {
@@ -91,10 +90,17 @@ impl Sequencer {
         let unread = layout.object_ranges();
         let non_crd_ranges = unread.iter().flat_map(|range| range.without(&crds));
         let ranges: Vec<KeyRange> = crds.iter().cloned().chain(non_crd_ranges).collect();
-        let options = PagerOptions { ordered_ranges: crds.len(), page_bytes_max: page_bytes, ..Default::default() };
+        let options = PagerOptions {
+            lanes: LANES,
+            extra_lanes_max: EXTRA_LANES_MAX,
+            ordered_ranges: crds.len(),
+            page_bytes_max: page_bytes,
+            ..Default::default()
+        };
         // Rows outside the ranges are swept too: the prefixes or the link may have changed.
         let unswept = vec![KeyRange { start: Bytes::new(), end: Bytes::new() }];
-        let fill = Fill { pager: Pager::new(&ranges, options), read: Read::Idle, unread, unswept, keys_read: 0 };
+        let pager = Pager::new(&ranges, options);
+        let fill = Fill { pager, in_flight: Vec::new(), arrived: VecDeque::new(), unread, unswept, keys_read: 0 };
         Sequencer { fill: Some(fill), ..Sequencer::new(layout, revision) }
     }
 
@@ -120,42 +126,41 @@ impl Sequencer {
         self.received = self.received.max(revision);
     }
 
-    /// Whether the fill is ready for its next read.
-    pub fn wants_page(&self) -> bool {
-        self.fill.as_ref().is_some_and(|fill| matches!(fill.read, Read::Idle))
+    /// A read to send now. Call it until it returns `None`, and pass in each response or failure.
+    pub fn next_read(&mut self) -> Option<(ReadId, ReadRange)> {
+        let fill = self.fill.as_mut()?;
+        let (id, request) = fill.pager.next_read(Backlog { pages: fill.arrived.len(), has_ordered: false })?;
+        let newest = fill.arrived.back().map_or(0, |page| page.revision).max(self.received);
+        fill.in_flight.push((id, newest));
+        Some((id, request))
     }
 
-    /// The read to send now. Changes are buffered until its response or failure is passed in.
-    pub fn next_read(&mut self) -> Option<ReadRange> {
-        let fill = self.fill.as_mut().filter(|fill| matches!(fill.read, Read::Idle))?;
-        let (id, request) = fill.pager.next_read(Backlog::default())?;
-        fill.read = Read::InFlight(id);
-        Some(request)
-    }
-
-    /// Handles the response to the pending range read, which took `took_ms`.
-    pub fn on_page(&mut self, page: Page, took_ms: u64) -> Result<(), Diverged> {
+    /// Handles the response to a read, which took `took_ms`.
+    pub fn on_page(&mut self, id: ReadId, page: Page, took_ms: u64) -> Result<(), Diverged> {
         if page.revision < self.applied {
             return Err(Diverged { found: page.revision, followed: self.applied });
         }
-        self.finish_read(|pager, id| pager.on_response(id, page, took_ms));
+        if let Some(fill) = self.finish_read(id)
+            && let Some(page) = fill.pager.on_response(id, page, took_ms)
+        {
+            let index = fill.arrived.partition_point(|earlier| earlier.revision <= page.revision);
+            fill.arrived.insert(index, page);
+        }
         Ok(())
     }
 
-    /// Repeats the read with fewer keys, because its response was too large.
-    pub fn on_too_large(&mut self) {
-        self.finish_read(|pager, id| {
-            pager.on_too_large(id);
-            None
-        });
+    /// Repeats a read with fewer keys, because its response was too large.
+    pub fn on_too_large(&mut self, id: ReadId) {
+        if let Some(fill) = self.finish_read(id) {
+            fill.pager.on_too_large(id);
+        }
     }
 
-    /// Repeats the read with fewer keys, because its response took too long.
-    pub fn on_timeout(&mut self) {
-        self.finish_read(|pager, id| {
-            pager.on_timeout(id);
-            None
-        });
+    /// Repeats a read with fewer keys, because its response took too long.
+    pub fn on_timeout(&mut self, id: ReadId) {
+        if let Some(fill) = self.finish_read(id) {
+            fill.pager.on_timeout(id);
+        }
     }
 
     /// The progress of the unfinished fill.
@@ -173,20 +178,16 @@ impl Sequencer {
         self.steps.pop_front()
     }
 
-    fn finish_read(&mut self, finish: impl FnOnce(&mut Pager, ReadId) -> Option<RangePage>) {
-        if let Some(fill) = &mut self.fill
-            && let Read::InFlight(id) = fill.read
-        {
-            fill.read = finish(&mut fill.pager, id).map_or(Read::Idle, Read::Arrived);
-        }
+    fn finish_read(&mut self, id: ReadId) -> Option<&mut Fill> {
+        let fill = self.fill.as_mut()?;
+        fill.in_flight.retain(|(other, _)| *other != id);
+        Some(fill)
     }
 
     fn release_changes(&mut self) {
-        let revision = match self.fill.as_ref().map(|fill| &fill.read) {
-            None | Some(Read::Idle) => self.received,
-            Some(Read::InFlight(_)) => self.applied,
-            Some(Read::Arrived(page)) => self.received.min(page.revision),
-        };
+        let in_flight = self.fill.iter().flat_map(|fill| &fill.in_flight).map(|(_, revision)| *revision);
+        let arrived = self.fill.iter().flat_map(|fill| &fill.arrived).map(|page| page.revision);
+        let revision = in_flight.chain(arrived).fold(self.received, Revision::min);
         if revision > self.applied {
             self.applied = revision;
             let count = self.queue.partition_point(|event| event.revision() <= revision);
@@ -196,17 +197,14 @@ impl Sequencer {
 
     fn release_page(&mut self) {
         let Some(fill) = &mut self.fill else { return };
-        match std::mem::replace(&mut fill.read, Read::Idle) {
-            Read::Arrived(page) if page.revision == self.applied => {
-                let sweeps = fill.finish_page(&page, &self.layout);
-                self.steps.push_back(Step::Page(page.kvs));
-                self.steps.extend(sweeps.iter().map(sweep));
-            }
-            other => fill.read = other,
+        if let Some(page) = fill.arrived.pop_front_if(|page| page.revision == self.applied) {
+            let sweeps = fill.finish_page(&page, &self.layout);
+            self.steps.push_back(Step::Page(page.kvs));
+            self.steps.extend(sweeps.iter().map(sweep));
         }
         // Sweep all remaining ranges at the end, because the pager returns no page for a range that it has counted as
         // empty.
-        if matches!(fill.read, Read::Idle) && fill.pager.is_finished() {
+        if fill.arrived.is_empty() && fill.pager.is_finished() {
             self.steps.extend(fill.unswept.iter().map(sweep).chain([Step::Filled]));
             self.fill = None;
         }

@@ -3,16 +3,19 @@
 mod probes;
 mod steps;
 
-use std::future::pending;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use common_etcd::{Error, Etcd, WatchMessage};
 use common_etcd_core::kv::Revision;
+use common_etcd_core::pager::ReadId;
+use common_etcd_core::request::Page;
+use common_runtime::task;
 use etcd_sync_catalog_core::fill::Sequencer;
 use etcd_sync_catalog_store::Space;
-use futures_util::future::BoxFuture;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::StreamExt;
+use futures_util::future::{BoxFuture, OptionFuture};
+use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, sleep_until};
 use tracing::info;
 
@@ -20,15 +23,20 @@ use self::probes::Probe;
 use self::steps::StepWriter;
 use crate::error::Interruption;
 use crate::lag::{self, Lag};
-use crate::page_reader::{PageReader, TimedPage};
+use crate::pacer::Pacer;
 use crate::roles::Roles;
 use crate::rows::RowBuilder;
-use crate::scan::PAGE_BYTES;
 use crate::site::{ClusterFeedConfig, SILENCE_MAX};
 use crate::writer::{Writer, now};
 
 /// The interval of the metrics, the checks of health and space, and the polls of the synchronizer's state.
 pub(crate) const TICK: Duration = Duration::from_secs(1);
+
+/// The usual size of a page. As JSON, it fits into one batch.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Maximum page size. A larger page is read again with fewer keys.
+const PAGE_BYTES_MAX: usize = 8 << 20;
 
 /// The parameters for starting a watch session.
 #[derive(Debug)]
@@ -41,13 +49,13 @@ pub(crate) struct Plan {
     pub fill: bool,
 }
 
-/// The result of the fill's current activity.
-enum FillEvent {
-    /// The synchronizer is copying, so the fill may not start.
-    Blocked,
-    /// The next read may be sent.
-    Ready,
-    Response(Result<TimedPage, Error>),
+/// The end of one of the fill's reads.
+struct Response {
+    id: ReadId,
+    /// Whether the read can be repeated with fewer keys.
+    can_shrink: bool,
+    took: Duration,
+    result: Result<Page, Error>,
 }
 
 struct Session<'a> {
@@ -58,9 +66,11 @@ struct Session<'a> {
     sequencer: Sequencer,
     steps: StepWriter<'a>,
     is_blocked: bool,
-    /// Whether the read in flight can be repeated with fewer keys.
-    can_shrink: bool,
-    reader: PageReader<'a>,
+    /// Whether the fill must wait for the limits or the synchronizer before it sends more reads.
+    must_wait: bool,
+    /// They are tasks, so that their responses arrive while the session waits for the database.
+    reads: JoinSet<Response>,
+    pacer: Pacer<'a>,
     /// Whether the synchronizer was copying at the last check.
     is_copying: bool,
     last_answer: Instant,
@@ -89,8 +99,9 @@ pub(crate) async fn run(
         },
         steps: StepWriter::new(site, writer, rows, plan.head),
         is_blocked: false,
-        can_shrink: false,
-        reader: PageReader::new(&site.limits, &plan.etcd),
+        must_wait: true,
+        reads: JoinSet::new(),
+        pacer: Pacer::new(&site.limits, &plan.etcd),
         is_copying: false,
         last_answer: Instant::now(),
         lag: Lag::default(),
@@ -99,7 +110,7 @@ pub(crate) async fn run(
     let mut role_changes = roles.subscribe();
     let standby = session.standby.clone().or_else(|| site.is_local().then(|| plan.etcd.clone()));
     let mut copies = pin!(probes::copies(standby.filter(|_| site.limits.is_adaptive()), &site.keys));
-    let mut activity: Option<BoxFuture<'_, FillEvent>> = None;
+    let mut wait = None;
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -107,13 +118,21 @@ pub(crate) async fn run(
             session.steps.write(step, session.sequencer.progress()).await?;
         }
         session.update_state(roles);
-        if activity.is_none() && session.sequencer.wants_page() {
-            activity = Some(session.wait_until_read_allowed());
+        if wait.is_none() && session.sequencer.progress().is_some() {
+            if std::mem::take(&mut session.must_wait) {
+                wait = Some(session.wait_until_read_allowed());
+            } else {
+                session.send_reads();
+            }
         }
         let due = session.steps.writer.due();
         tokio::select! {
             message = watch.next(), if session.sequencer.wants_events() => session.on_message(message?)?,
-            event = finish(&mut activity) => activity = session.on_fill_event(event)?,
+            Some(is_blocked) = OptionFuture::from(wait.as_mut()) => {
+                wait = None;
+                session.on_wait_ended(is_blocked);
+            }
+            Some(ended) = session.reads.join_next() => session.on_response(task::output(ended).await)?,
             Some(probe) = probes.next() => session.on_probe(probe),
             Some(is_copying) = copies.next(), if session.is_reading() => session.on_copy_check(is_copying),
             () = sleep_until(due) => session.steps.writer.start_commit().await?,
@@ -134,51 +153,67 @@ impl<'a> Session<'a> {
     }
 
     /// Waits for the read limits, and before the first read also for the synchronizer. The watch continues meanwhile.
-    fn wait_until_read_allowed(&mut self) -> BoxFuture<'a, FillEvent> {
+    /// The future returns whether the synchronizer's copy blocks the fill.
+    fn wait_until_read_allowed(&mut self) -> BoxFuture<'a, bool> {
         if self.is_copying {
-            self.reader.pace.give_way();
+            self.pacer.pace.give_way();
         }
         let site = self.site;
-        let throttle = self.reader.throttle();
+        let throttle = self.pacer.throttle();
         let was_blocked = self.is_blocked;
         let standby = self.standby.clone();
         Box::pin(async move {
             throttle.await;
-            let Some(standby) = standby else { return FillEvent::Ready };
+            let Some(standby) = standby else { return false };
             if was_blocked {
                 sleep(TICK).await;
             }
-            if probes::is_copying(&standby, &site.keys).await { FillEvent::Blocked } else { FillEvent::Ready }
+            probes::is_copying(&standby, &site.keys).await
         })
     }
 
-    /// Advances the full read. Returns the future of the next page request, if one was started.
-    fn on_fill_event(&mut self, event: FillEvent) -> Result<Option<BoxFuture<'a, FillEvent>>, Interruption> {
-        match event {
-            FillEvent::Blocked if self.is_blocked => {}
-            FillEvent::Blocked => {
-                info!(cluster = self.site.name, "the full read waits until the synchronizer has finished its copy");
-                self.is_blocked = true;
-            }
-            FillEvent::Ready => {
-                self.is_blocked = false;
-                self.standby = None;
-                let Some(request) = self.sequencer.next_read() else { return Ok(None) };
-                self.can_shrink = request.limit > 1;
-                let request = self.reader.shrink_if_busy(request);
-                return Ok(Some(self.reader.read(request).map(FillEvent::Response).boxed()));
-            }
-            FillEvent::Response(result) => match self.reader.record(result) {
-                Ok((page, took_ms)) => {
-                    self.record_contact();
-                    self.sequencer.on_page(page, took_ms)?;
-                }
-                Err(Error::MessageTooLarge { .. }) if self.can_shrink => self.sequencer.on_too_large(),
-                Err(Error::Timeout { .. }) if self.can_shrink => self.sequencer.on_timeout(),
-                Err(error) => return Err(error.into()),
-            },
+    fn on_wait_ended(&mut self, is_blocked: bool) {
+        if is_blocked && !self.is_blocked {
+            info!(cluster = self.site.name, "the full read waits until the synchronizer has finished its copy");
         }
-        Ok(None)
+        self.is_blocked = is_blocked;
+        self.must_wait |= is_blocked;
+        self.standby.take_if(|_| !is_blocked);
+    }
+
+    fn send_reads(&mut self) {
+        while let Some((id, request)) = self.sequencer.next_read() {
+            if !request.keys_only {
+                self.pacer.start_probe();
+            }
+            let can_shrink = request.limit > 1;
+            let request = self.pacer.shrink_if_busy(request);
+            let bytes_max = if request.limit > 1 { PAGE_BYTES_MAX } else { common_etcd::MAX_RESPONSE_BYTES };
+            let etcd = self.plan.etcd.clone();
+            self.reads.spawn(async move {
+                let started_at = Instant::now();
+                let result = etcd.read_within(request, bytes_max).await;
+                Response { id, can_shrink, took: started_at.elapsed(), result }
+            });
+        }
+    }
+
+    fn on_response(&mut self, Response { id, can_shrink, took, result }: Response) -> Result<(), Interruption> {
+        self.must_wait = true;
+        match result {
+            Ok(page) => {
+                self.record_contact();
+                self.pacer.record(&page);
+                self.sequencer.on_page(id, page, took.as_millis() as u64)?;
+            }
+            Err(Error::MessageTooLarge { .. }) if can_shrink => self.sequencer.on_too_large(id),
+            Err(Error::Timeout { .. }) if can_shrink => {
+                self.pacer.pace.record_overload();
+                self.sequencer.on_timeout(id);
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
     }
 
     /// Whether a fill has started to read, and has not finished.
@@ -238,13 +273,5 @@ impl<'a> Session<'a> {
         writer.set_problem(problem.map(str::to_owned));
         roles.update(&writer.feed);
         writer.set_alias(self.site, roles);
-    }
-}
-
-/// Awaits the pending fill operation, or forever if there is none. Cancel safe.
-async fn finish(activity: &mut Option<BoxFuture<'_, FillEvent>>) -> FillEvent {
-    match activity {
-        Some(activity) => activity.await,
-        None => pending().await,
     }
 }
