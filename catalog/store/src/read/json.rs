@@ -28,6 +28,26 @@ pub(super) fn field<'a>(field: &'a Requirement<FieldPath>, parameters: &mut Para
     apply_negation(&field.operator, condition)
 }
 
+/// The condition that one of the field requirements holds.
+pub(super) fn any_field<'a>(fields: &'a [Requirement<FieldPath>], parameters: &mut Parameters<'a>) -> String {
+    let any = Vec::from_iter(fields.iter().map(|one| field(one, parameters))).join(" OR ");
+    match common_substring(fields).filter(|_| parameters.engine == Engine::Sqlite) {
+        // SQLite parses the object again for each list in the paths, so search its text first.
+        Some(part) => format!("{} AND ({any})", contains("r.object", part, parameters)),
+        None => format!("({any})"),
+    }
+}
+
+/// The text that all requirements search for, if it must then occur literally in the stored JSON.
+fn common_substring(fields: &[Requirement<FieldPath>]) -> Option<&str> {
+    let operator = &fields.first()?.operator;
+    let Operator::Contains(part) = operator else { return None };
+    let is_shared =
+        fields.iter().all(|one| one.operator == *operator && SelectableField::compared_by(one).count() == 0);
+    let is_literal = part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-:/@".contains(&byte));
+    (is_shared && is_literal).then_some(part.as_str())
+}
+
 /// The value that an API server gives a field, as a text that is never null.
 fn selectable_text<'a>(field: &'a SelectableField, parameters: &mut Parameters<'a>) -> String {
     let mut text = parameters.bind(field.default);

@@ -105,8 +105,7 @@ impl<'a> Selection<'a> {
         });
         query.fields.iter().for_each(|field| builder.field(field));
         if !query.any_field.is_empty() {
-            let any: Vec<_> = query.any_field.iter().map(|field| json::field(field, &mut builder.parameters)).collect();
-            builder.conditions.push(format!("({})", any.join(" OR ")));
+            builder.conditions.push(json::any_field(&query.any_field, &mut builder.parameters));
         }
         for label in &query.labels {
             builder.label(transaction, label).await?;
