@@ -9,7 +9,8 @@ use super::trim::{DELETE_BYTES_MAX, DELETE_ROWS_MAX, Trim};
 use crate::database::{Parameters, Value};
 use crate::error::{Error, unavailable};
 use crate::fills::KeyRange;
-use crate::record;
+use crate::record::{self, Table};
+use crate::retention::HISTORY_ROW_BYTES;
 use crate::store::Store;
 
 /// Moves the write-ahead log into the file and empties it. It waits only briefly for readers, because it blocks all writers.
@@ -21,6 +22,8 @@ enum Scope<'a> {
     /// All rows, while the feed stays at this position.
     Cluster(Position),
     Resource(&'a GroupResource),
+    /// A resource's copies in one table, from a key to before another.
+    Copies(&'a GroupResource, Table, (&'a str, &'a str)),
 }
 
 impl Store {
@@ -39,6 +42,20 @@ impl Store {
         let sql = "DELETE FROM catalog_kinds WHERE cluster = $1 AND \"group\" = $2 AND resource = $3";
         transaction.run(sql, &[cluster.into(), (&resource.group).into(), (&resource.resource).into()]).await?;
         transaction.commit().await?;
+        self.truncate_wal().await
+    }
+
+    /// Deletes the rows and the history of a resource's copies, which have the keys from the first to before the second.
+    /// The history of the main rows stays complete.
+    pub async fn forget_copies(
+        &self,
+        cluster: &str,
+        resource: &GroupResource,
+        keys: (&str, &str),
+    ) -> Result<(), Error> {
+        for table in [Table::Current, Table::History] {
+            while self.delete_rows(cluster, Scope::Copies(resource, table, keys)).await? > 0 {}
+        }
         self.truncate_wal().await
     }
 
@@ -101,36 +118,49 @@ impl Store {
         let engine = transaction.engine();
         let mut parameters = Parameters::new(engine);
         let mut condition = format!("cluster = {}", parameters.bind(cluster));
-        let index = engine.indexed_by(match scope {
-            Scope::Cluster(position) => require_position(&ledger, cluster, position).map(|()| "resources_key")?,
-            Scope::Resource(GroupResource { group, resource }) => {
-                condition += &format!(
-                    " AND \"group\" = {} AND resource = {}",
-                    parameters.bind(group),
-                    parameters.bind(resource)
-                );
-                "resources_list"
+        let (resource, table, index) = match scope {
+            Scope::Cluster(position) => {
+                require_position(&ledger, cluster, position)?;
+                (None, Table::Current, "resources_key")
             }
-        });
+            Scope::Resource(resource) => {
+                let group = parameters.bind(&resource.group);
+                condition +=
+                    &format!(" AND \"group\" = {group} AND resource = {}", parameters.bind(&resource.resource));
+                (Some(resource), Table::Current, "resources_list")
+            }
+            Scope::Copies(resource, table, (from, until)) => {
+                condition +=
+                    &format!(" AND etcd_key >= {} AND etcd_key < {}", parameters.bind(from), parameters.bind(until));
+                (Some(resource), table, if table == Table::Current { "resources_key" } else { "history_key" })
+            }
+        };
+        let name = table.name();
+        let index = engine.indexed_by(index);
         let sql = format!(
-            "SELECT id, object_bytes, flag IS NOT NULL FROM resources {index} WHERE {condition} LIMIT {DELETE_ROWS_MAX}"
+            "SELECT id, object_bytes, flag IS NOT NULL FROM {name} {index} WHERE {condition} LIMIT {DELETE_ROWS_MAX}"
         );
         let mut ids = Vec::new();
-        let before = ledger.object_bytes;
+        let mut freed = 0;
         for row in transaction.run(&sql, &parameters.values).await? {
-            if before - ledger.object_bytes < DELETE_BYTES_MAX {
-                ids.push(row.get(0)?);
-                ledger.count(-1, row.get(1)?, row.get(2)?);
+            if freed >= DELETE_BYTES_MAX {
+                break;
+            }
+            let bytes: i64 = row.get(1)?;
+            ids.push(row.get(0)?);
+            freed += bytes;
+            match table {
+                Table::Current => ledger.count(-1, bytes, row.get(2)?),
+                Table::History => ledger.history_bytes -= bytes + HISTORY_ROW_BYTES,
             }
         }
         let count = ids.len() as u64;
-        ledger.log.purge(match scope {
-            Scope::Cluster(_) => None,
-            Scope::Resource(resource) => Some(resource),
-        });
-        transaction
-            .run(&format!("DELETE FROM resources WHERE {}", engine.is_in("id", "$1")), &[Value::Integers(ids)])
-            .await?;
+        // Without copies, the watchers of the main rows can continue.
+        if count > 0 || !matches!(scope, Scope::Copies(..)) {
+            ledger.log.purge(resource);
+        }
+        let sql = format!("DELETE FROM {name} WHERE {}", engine.is_in("id", "$1"));
+        transaction.run(&sql, &[Value::Integers(ids)]).await?;
         ledger.save(&mut transaction, cluster, None).await?;
         transaction.commit().await?;
         Ok(count)

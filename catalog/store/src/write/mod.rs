@@ -1,7 +1,6 @@
 //! Everything that changes rows.
 
 mod apply;
-mod copies;
 mod forget;
 mod ledger;
 mod plan;
