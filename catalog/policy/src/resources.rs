@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::Namespace;
-use kube::Api;
 use kube::api::ApiResource;
 use kube::discovery::{Scope, verbs};
 
@@ -56,12 +54,8 @@ impl Resources {
                 _ => references.push(resource),
             }
         }
-        let namespaces = Api::<Namespace>::all(watches.local.clone());
-        let system =
-            common_kube::request("local cluster", "read the namespace kube-system", namespaces.get("kube-system"));
-        let system = system.await.map_err(|error| Problem::transient("RequestFailed", error.to_string()))?;
         Ok(Resources {
-            cluster_uid: system.metadata.uid.unwrap_or_default(),
+            cluster_uid: watches.cluster_uid().await?,
             sources: watches.watch(source),
             references: references.into_iter().map(|resource| watches.watch(resource)).collect(),
             lifecycles: watches.watch(api::lifecycles()),

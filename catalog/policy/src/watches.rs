@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use common_runtime::retry::{self, Backoff};
 use futures_util::{Stream, TryStreamExt, stream};
+use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use kube::api::ApiResource;
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher::{self, Error, Event, ExponentialBackoff};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -31,9 +32,10 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A failure that returns after this time is logged again.
 const LOG_REPEAT_AFTER: Duration = Duration::from_secs(60);
 
-/// The running watches.
+/// The running watches, and the identity of their cluster.
 pub struct Watches {
     pub local: kube::Client,
+    cluster_uid: OnceCell<String>,
     running: Mutex<HashMap<ApiResource, Weak<Watch>>>,
     changed: watch::Sender<()>,
 }
@@ -72,7 +74,18 @@ pub fn backoff() -> ExponentialBackoff {
 
 impl Watches {
     pub fn new(local: kube::Client) -> Watches {
-        Watches { local, running: Mutex::default(), changed: watch::Sender::new(()) }
+        Watches { local, cluster_uid: OnceCell::new(), running: Mutex::default(), changed: watch::Sender::new(()) }
+    }
+
+    /// The UID of the namespace `kube-system`. It is read once for all policies.
+    pub async fn cluster_uid(&self) -> Result<String, Problem> {
+        let read = || async {
+            let api = Api::<Namespace>::all(self.local.clone());
+            let found = common_kube::request("local cluster", "read the namespace kube-system", api.get("kube-system"));
+            let found = found.await.map_err(|error| Problem::transient("RequestFailed", error.to_string()));
+            found.map(|namespace| namespace.metadata.uid.unwrap_or_default())
+        };
+        self.cluster_uid.get_or_try_init(read).await.cloned()
     }
 
     /// Yields after the objects or the state of any watch have changed.
