@@ -6,7 +6,7 @@ use common_apiserver::proxy::Target;
 use kube::Api;
 use kube::api::DynamicObject;
 
-use super::settings::{self, Failure, InvalidCluster, Secrets};
+use super::settings::{self, Failure, Secrets};
 use super::spec::{DesiredCluster, pedia_clusters};
 use crate::args::Gates;
 use crate::remote::EndpointError;
@@ -36,12 +36,9 @@ pub enum AddressError {
     Unreadable(common_kube::Error),
     #[error("the PediaCluster's spec does not match the schema of the CRD")]
     SchemaMismatch,
-    /// The spec or one of its Secrets must be corrected.
-    #[error("cannot use the PediaCluster {name}: {message}")]
-    Invalid { name: String, message: String },
-    /// A Secret cannot be read at the moment.
-    #[error("cannot use the PediaCluster {name}: {message}")]
-    Transient { name: String, message: String },
+    /// The spec or one of its Secrets is invalid, or a Secret cannot be read.
+    #[error("cannot use the PediaCluster {name}: {failure}")]
+    Unusable { name: String, failure: Failure },
     /// The server cannot be verified, or its connection settings are invalid.
     #[error("{0}")]
     UnusableTarget(EndpointError),
@@ -59,12 +56,7 @@ impl PediaClusters {
         match settings::endpoint(&Secrets { local, namespace }, *gates, &spec).await {
             Ok(endpoint) if endpoint.is_behind_hub() => Ok(Address::Hub(endpoint.url().to_owned())),
             Ok(endpoint) => Ok(Address::Direct(Box::new(endpoint.target().map_err(AddressError::UnusableTarget)?))),
-            Err(Failure::Refused(InvalidCluster { message, .. })) => {
-                Err(AddressError::Invalid { name: name.to_owned(), message })
-            }
-            Err(Failure::Transient(error)) => {
-                Err(AddressError::Transient { name: name.to_owned(), message: error.to_string() })
-            }
+            Err(failure) => Err(AddressError::Unusable { name: name.to_owned(), failure }),
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 pub use self::address::{Address, AddressError, PediaClusters};
-use self::settings::{InvalidCluster, Settings};
+use self::settings::{Failure, InvalidCluster, Settings};
 pub use self::spec::{DesiredCluster, cluster_sync_resources, pedia_clusters};
 use self::status::{StatusWriter, Validation};
 use crate::args::Gates;
@@ -128,7 +128,8 @@ async fn validate(
             continue;
         }
         match settings::resolve(shared, name, &desired).await {
-            Ok(result) => return (desired.generation(), result),
+            Ok(settings) => return (desired.generation(), Ok(settings)),
+            Err(Failure::Refused(refusal)) => return (desired.generation(), Err(refusal)),
             Err(problem) => warn!(cluster = name, "cannot validate the PediaCluster: {problem}"),
         }
         sleep(backoff.next_pause()).await;

@@ -32,43 +32,29 @@ pub struct Secrets<'a> {
 }
 
 /// The reason why a PediaCluster has no settings.
-pub enum Failure {
-    Refused(InvalidCluster),
-    Transient(TransientError),
-}
-
-/// A failure of the database or the local API server.
 #[derive(Debug, thiserror::Error)]
-pub enum TransientError {
+pub enum Failure {
+    #[error("{}", .0.message)]
+    Refused(InvalidCluster),
+    /// The database has failed. Like the next failure, this is temporary.
     #[error(transparent)]
     Store(#[from] etcd_sync_catalog_store::Error),
     #[error(transparent)]
-    Secret(#[from] Box<common_kube::Error>),
+    Secret(Box<common_kube::Error>),
 }
 
-/// Validates a PediaCluster. The inner error means that it is invalid; the outer error is a temporary failure.
-pub async fn resolve(
-    shared: &Shared,
-    name: &str,
-    desired: &DesiredCluster,
-) -> Result<Result<Settings, InvalidCluster>, TransientError> {
-    let settings = async {
-        check_name(shared, name).await?;
-        let spec = desired.spec().ok_or_else(|| invalid("the spec does not match the schema of the CRD"))?;
-        let secrets = Secrets { local: &shared.local, namespace: &shared.namespace };
-        let endpoint = endpoint(&secrets, shared.gates, &spec).await?;
-        let selection = selection(shared.gates, spec, desired).map_err(Failure::Refused)?;
-        Ok(Settings { endpoint, selection })
-    };
-    match settings.await {
-        Ok(settings) => Ok(Ok(settings)),
-        Err(Failure::Refused(refusal)) => Ok(Err(refusal)),
-        Err(Failure::Transient(problem)) => Err(problem),
-    }
+/// Validates a PediaCluster.
+pub async fn resolve(shared: &Shared, name: &str, desired: &DesiredCluster) -> Result<Settings, Failure> {
+    check_name(shared, name).await?;
+    let spec = desired.spec().ok_or_else(|| invalid("the spec does not match the schema of the CRD"))?;
+    let secrets = Secrets { local: &shared.local, namespace: &shared.namespace };
+    let endpoint = endpoint(&secrets, shared.gates, &spec).await?;
+    let selection = selection(shared.gates, spec, desired).map_err(Failure::Refused)?;
+    Ok(Settings { endpoint, selection })
 }
 
 async fn check_name(shared: &Shared, name: &str) -> Result<(), Failure> {
-    let feeds = shared.feeds.store.feeds().await.map_err(|error| Failure::Transient(error.into()))?;
+    let feeds = shared.feeds.store.feeds().await?;
     let is_taken = [Alias::Primary, Alias::Standby].iter().any(|alias| alias.name() == name)
         || shared.pair_names.iter().any(|pair_name| pair_name == name)
         || feeds.iter().any(|feed| feed.cluster == name && feed.source != Source::Kubernetes);
@@ -128,7 +114,7 @@ async fn secret(secrets: &Secrets<'_>, source: Option<&SecretKey>) -> Result<Opt
     let found =
         match common_kube::request("local cluster", &format!("read the Secret {path}/{name}"), api.get(name)).await {
             Ok(found) => found,
-            Err(error) if error.is_transient() => return Err(Failure::Transient(Box::new(error).into())),
+            Err(error) if error.is_transient() => return Err(Failure::Secret(Box::new(error))),
             Err(error) => return Err(invalid(error)),
         };
     match found.data.and_then(|mut data| data.remove(key)).filter(|value| !value.0.is_empty()) {

@@ -73,16 +73,12 @@ impl Remote {
     }
 
     async fn document<T: DeserializeOwned>(&self, target: &str, accept: &'static str) -> Result<T, Error> {
-        let read = async { self.open_as(target, accept, DISCOVERY_TIMEOUT).await?.bytes().await };
+        let read = async { self.open(target, accept, DISCOVERY_TIMEOUT).await?.bytes().await };
         let bytes = with_timeout(DISCOVERY_TIMEOUT, read).await?;
         serde_json::from_slice(&bytes).map_err(|_| Error::malformed())
     }
 
-    async fn open(&self, target: &str, idle_timeout: Duration) -> Result<Response<'_>, Error> {
-        self.open_as(target, JSON, idle_timeout).await
-    }
-
-    async fn open_as(&self, target: &str, accept: &'static str, idle_timeout: Duration) -> Result<Response<'_>, Error> {
+    async fn open(&self, target: &str, accept: &'static str, idle_timeout: Duration) -> Result<Response<'_>, Error> {
         self.throttle_request().await;
         self.open_now(target, accept, idle_timeout).await
     }

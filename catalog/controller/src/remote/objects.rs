@@ -178,7 +178,8 @@ impl Watch<'_> {
                     let params = WatchParams::default().timeout(duration.as_secs() as u32);
                     let request = kube::core::Request::new(self.path).watch(&params, &self.version);
                     let target = request.map_err(|_| Error::malformed())?.uri().to_string();
-                    self.stream.insert(self.remote.open(&target, duration + WATCH_GRACE).await?.split(Layout::Watch))
+                    self.stream
+                        .insert(self.remote.open(&target, JSON, duration + WATCH_GRACE).await?.split(Layout::Watch))
                 }
             };
             let object = match stream.next(0).await? {
