@@ -1,9 +1,7 @@
 //! Turns changes into the events of one watch, as lines of JSON. No I/O.
 
-use std::slice;
-
 use common_apiserver::status::Result;
-use etcd_sync_catalog_core::query::{ListOptions, evaluate};
+use etcd_sync_catalog_core::query::{ListOptions, OwnerId, matches};
 use etcd_sync_catalog_core::row::StoredRow;
 use etcd_sync_catalog_store::Content;
 use serde_json::json;
@@ -31,7 +29,11 @@ impl Events {
         let mut text = String::new();
         let mut writer = None;
         let Content::Changes(changes) = &shared.segment.content else { return Ok(text) };
-        let is_selected = |row: &&StoredRow| !evaluate(&self.options.query, slice::from_ref(*row)).is_empty();
+        let query = &self.options.query;
+        // A watch accepts only the UID of a direct owner.
+        let is_owned =
+            |uid: &String| query.owner.as_ref().is_none_or(|it| matches!(&it.id, OwnerId::Uid(own) if own == uid));
+        let is_selected = |stored: &&StoredRow| is_owned(&stored.row.owner_uid) && matches(query, stored);
         let numbered = (shared.segment.first..).zip(changes.iter().zip(&shared.rows_with_log_position));
         for (position, (change, [old, new])) in numbered.filter(|(position, _)| *position > after) {
             let selected = [&change.old, &change.new].map(|version| version.as_deref().filter(is_selected));

@@ -15,7 +15,7 @@ mod token;
 mod views;
 
 pub use error::QueryError;
-pub use evaluate::{evaluate, matches, matches_converted};
+pub use evaluate::{matches, matches_converted};
 pub use kinds::{named_version, parse_group_resource, resolve_kind};
 pub use limits::{PATH_DEPTH_MAX, REQUIREMENTS_MAX, SENIORITY_MAX, TEXT_BYTES_MAX, VALUES_MAX, check_text};
 pub use list::{ListOptions, parse_list};

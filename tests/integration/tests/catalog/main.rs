@@ -8,6 +8,7 @@ mod feed;
 mod page;
 mod postgres;
 mod profiles;
+mod reference;
 mod store;
 mod tables;
 mod tls;

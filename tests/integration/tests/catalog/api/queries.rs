@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::query::{
-    Column, Order, Owner, OwnerId, Query, Waiting, evaluate, parse_fields, parse_labels, parse_time,
+    Column, Order, Owner, OwnerId, Query, Waiting, parse_fields, parse_labels, parse_time,
 };
 use etcd_sync_catalog_core::row::StoredRow;
 use etcd_sync_harness::catalog::{Database, PRIMARY, STANDBY};
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::client::{COLLECTIONS, Curl, RESOURCES, Server, encode, names};
 use super::seed::{EDGE, Seed, object};
+use crate::reference::evaluate;
 
 const PODS_PER_CLUSTER: usize = 500;
 const NAMESPACES: [&str; 3] = ["shop", "bank", "lab"];

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::query::{
-    Column, Cursor, FieldPath, Operator, Order, Owner, OwnerId, PathStep, Query, Requirement, SortValue, Start,
-    Waiting, evaluate,
+    Column, Cursor, FieldPath, Operator, Order, Owner, OwnerId, PathStep, Query, Requirement, SortValue, Start, Waiting,
 };
 use etcd_sync_catalog_core::row::{Change, Ended, Flag, Position, StoredRow};
 use etcd_sync_catalog_store::{Error, Store};
@@ -16,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::support::{Database, apply, delete, feed, list, on_both_engines, put, row, summarize, summary, versions};
 use super::views::views_match_the_evaluator;
+use crate::reference::evaluate;
 
 on_both_engines!(
     results: random_queries_match_the_evaluator, views_match_the_evaluator, queries_at_the_size_limits_succeed, invalid_queries_are_refused,

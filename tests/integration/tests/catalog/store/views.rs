@@ -2,12 +2,13 @@
 
 use anyhow::{Result, ensure};
 use etcd_sync_catalog_core::kind::GroupResource;
-use etcd_sync_catalog_core::query::{Query, Start, evaluate, parse_fields};
+use etcd_sync_catalog_core::query::{Query, Start, parse_fields};
 use etcd_sync_catalog_core::row::{Change, Flag};
 use etcd_sync_catalog_core::version::{Inconvertible, View, copy_key};
 use serde_json::json;
 
 use super::support::{Database, apply, feed, list, row};
+use crate::reference::evaluate;
 
 pub async fn views_match_the_evaluator(database: &Database) -> Result<()> {
     let (store, mut rows) = (database.writer().await?, Vec::new());
