@@ -18,14 +18,19 @@ const NAMESPACE: &[Work] =
 
 /// All steps in their order. Each depends on the state that the earlier ones leave.
 pub fn all() -> Vec<Step> {
-    let fill = vec![
+    [reading_etcd(), commands(), requests(), losses()].into_iter().flatten().collect()
+}
+
+/// The first steps. The later jobs read only the database, so the slow link would not change their costs.
+pub fn reading_etcd() -> Vec<Step> {
+    vec![
         Step::Prepare(Action::Write((Put, Primary, Shop))),
         Step::Prepare(Action::StartSynchronizer),
         Step::Prepare(Action::Settle),
         job("`run`: the fill of both clusters", Action::StartCatalog, Linear, &[VALUES, LOCAL]),
         Step::Prepare(Action::AwaitCatalog),
-    ];
-    [fill, commands(), requests(), losses()].into_iter().flatten().collect()
+        job("`check`", Action::CheckCatalog, Linear, &[VALUES, LOCAL]),
+    ]
 }
 
 fn commands() -> Vec<Step> {
@@ -44,7 +49,6 @@ fn commands() -> Vec<Step> {
         run("diff primary standby", REPORTED, Linear, &[VALUES]),
         run("impact primary -n few", REPORTED, Constant, &[NAMESPACE]),
         run("impact primary", REPORTED, Linear, &[VALUES, &[(ReadKeys, Primary, Pods)]]),
-        job("`check`", Action::CheckCatalog, Linear, &[VALUES, LOCAL]),
     ]
 }
 
