@@ -37,6 +37,8 @@ const KEYS_PAGE: i64 = 5_000;
 const ROUND_BYTES_MAX: usize = 8 << 20;
 /// The same in a cluster that is short of space, so that as many objects as possible become live.
 const SMALL_ROUND_BYTES_MAX: usize = 2 << 20;
+/// The number of objects whose live keys are cheap to read.
+const FEW_OBJECTS: usize = 128;
 /// The attempts in a row that may move no object.
 const TRIES: usize = 5;
 
@@ -151,6 +153,9 @@ impl PromotedPair<'_> {
 
 impl Activation<'_> {
     async fn move_all(&mut self, mut waiting: Vec<KeyValue>) -> Result<()> {
+        if waiting.len() > FEW_OBJECTS && self.space.is_none() {
+            waiting = self.move_to_free_keys(waiting).await?;
+        }
         let mut tries = 0;
         while !waiting.is_empty() {
             if tries == TRIES {
@@ -164,13 +169,31 @@ impl Activation<'_> {
         Ok(())
     }
 
+    /// Assumes that the live keys are free instead of reading them, because the transactions compare that anyway. A taken
+    /// key fails its lane, and with it the dependents. Returns the objects that still wait.
+    async fn move_to_free_keys(&mut self, waiting: Vec<KeyValue>) -> Result<Vec<KeyValue>> {
+        let candidates = Vec::from_iter(waiting.iter().map(|kv| self.decider.candidate(kv.clone())));
+        let live = self.read_live(candidates.iter().flat_map(Candidate::related_keys).cloned().collect()).await?;
+        let absent = self.decider.absent.clone();
+        let decided = self.decider.decide_all(candidates, &live);
+        if decided.iter().all(|one| one.decision == ActivationDecision::Activate) {
+            return self.write(&decided).await;
+        }
+        // No transaction checks the assumption behind any other decision.
+        self.decider.absent = absent;
+        Ok(waiting)
+    }
+
+    async fn read_live(&self, keys: Vec<Bytes>) -> Result<Live> {
+        let found = get_objects(self.pair.etcd, self.pair.encryption, keys).await;
+        Ok(found.context("cannot read the live objects")?.into_iter().map(|kv| (kv.key.clone(), kv)).collect())
+    }
+
     /// Decides, checks the space, and saves the live objects that will be replaced. Returns the objects that stop waiting.
     async fn prepare(&mut self, waiting: Vec<KeyValue>) -> Result<Vec<Decided>> {
-        let PromotedPair { etcd, encryption, keys, .. } = self.pair;
+        let PromotedPair { etcd, keys, .. } = self.pair;
         let mut candidates = Vec::from_iter(waiting.into_iter().map(|kv| self.decider.candidate(kv)));
-        let needed = candidates.iter().flat_map(Candidate::keys).cloned().collect();
-        let live = get_objects(etcd, encryption, needed).await.context("cannot read the live objects")?;
-        let live: Live = live.into_iter().map(|kv| (kv.key.clone(), kv)).collect();
+        let live = self.read_live(candidates.iter().flat_map(Candidate::keys).cloned().collect()).await?;
         // Another activation may have moved an object since its entry was read.
         let taken =
             Vec::from_iter(candidates.iter().map(|one| &one.kv.key).filter(|key| live.contains_key(*key)).cloned());

@@ -65,10 +65,13 @@ async fn requests(cluster: &Cluster) -> Result<usize> {
 /// Activates `size` tenants. Returns the requests, and the sequential round trips.
 async fn activate(size: usize) -> Result<(usize, usize)> {
     let link = start_pair().await?;
-    let items = (0..size).flat_map(tenant).chain((0..size.div_ceil(20)).map(webhook));
-    load(&link.primary.client(), items.collect(), 2).await?;
+    let items = Vec::from_iter((0..size).flat_map(tenant).chain((0..size.div_ceil(20)).map(webhook)));
+    let live_volume = items[2].clone();
+    load(&link.primary.client(), items, 2).await?;
     stream(&link, &[]).await?.terminate(WAIT_TIMEOUT).await?;
     promote_by_hand(&link).await?;
+    // A large activation learns from a failed transaction that this key is taken.
+    load(&link.standby.client(), vec![live_volume.clone()], 1).await?;
     let promoted_at = link.standby.revision().await?;
 
     let options = RelayOptions { round_trip: Duration::from_millis(30), ..RelayOptions::default() };
@@ -83,6 +86,7 @@ async fn activate(size: usize) -> Result<(usize, usize)> {
     ensure!(names(&link.standby, LEASE.as_bytes()).await?.is_empty(), "{output:?}");
     let history = link.standby_history(promoted_at + 1).await?;
     let written: HashMap<&[u8], _> = history.iter().map(|event| (&event.key()[..], event.revision())).collect();
+    ensure!(!written.contains_key(&live_volume.0[..]), "a live volume was overwritten");
     for index in 0..size {
         let revision = |key: &str| written.get(format!("{key}-{index}").as_bytes()).context("not written");
         ensure!(revision(MACHINE)? == revision(MACHINE_SECRET)?, "the family {index} was split");

@@ -51,9 +51,14 @@ pub struct Candidate {
 impl Candidate {
     /// The keys that must be read for the decision.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        std::iter::once(&self.kv.key).chain(self.related_keys())
+    }
+
+    /// The keys of its claim, its volume and its withheld owners.
+    pub fn related_keys(&self) -> impl Iterator<Item = &Bytes> {
         let claim = self.required_claim.iter().flatten().map(|(key, _)| key);
         let owners = self.withheld_owners.iter().flat_map(|(_, keys)| keys);
-        std::iter::once(&self.kv.key).chain(claim).chain(&self.volume).chain(&self.local_claim).chain(owners)
+        claim.chain(&self.volume).chain(&self.local_claim).chain(owners)
     }
 }
 
@@ -137,11 +142,11 @@ impl Decider<'_> {
 
     /// The reason to keep an object waiting if its key has a different live value. `None` drops the object.
     fn conflict_reason(&self, kv: &KeyValue) -> Option<Blocker> {
-        let Some(kind) = kind_of(self.scope, &kv.key) else {
+        let Some(until) = kind_of(self.scope, &kv.key) else {
             let is_definition = content::crd_name(self.scope, &kv.key).is_some();
             return (is_definition || !self.has_settings).then_some(Blocker::ObjectNameTaken);
         };
-        match kind.until {
+        match until {
             WaitUntil::Promotion => Some(Blocker::VolumeNameTaken),
             WaitUntil::Deferred | WaitUntil::BackendRuns => Some(Blocker::ObjectNameTaken),
             WaitUntil::Bound => None,

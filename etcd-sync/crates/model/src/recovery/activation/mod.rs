@@ -69,7 +69,7 @@ pub enum Blocker {
 
 /// The objects that have not become live, by their UIDs. Their dependents share their fate, because they belong to the
 /// other cluster's object, and the garbage collector would delete them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct AbsentOwners(HashMap<String, ActivationDecision>);
 
 impl AbsentOwners {
@@ -129,7 +129,7 @@ pub fn required_claim(
     keyring: &Keyring,
     waiting: &KeyValue,
 ) -> Result<Option<(Bytes, NeededClaim)>, Blocker> {
-    let is_volume = kind_of(scope, &waiting.key).is_some_and(|kind| kind.until == WaitUntil::Promotion);
+    let is_volume = kind_of(scope, &waiting.key) == Some(WaitUntil::Promotion);
     let Some((prefix, _)) = scope.split(&waiting.key).filter(|_| is_volume) else { return Ok(None) };
     let plaintext = keyring.decrypt(&waiting.key, &waiting.value).map_err(|_| Blocker::Unreadable)?;
     let claim = needed_claim(&plaintext);
