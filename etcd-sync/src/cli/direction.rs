@@ -14,9 +14,7 @@ use etcd_sync_pair::read::read_within;
 
 use super::invocation::{CommandConfig, Invocation};
 use crate::commands::drill::flags::DrillConfig;
-use crate::commands::failover::flags::FailoverConfig;
 use crate::commands::switchover::direction::{addresses_before, reverse_dns};
-use crate::commands::switchover::flags::SwitchoverConfig;
 use crate::commands::undo::plan::UndoRefusal;
 use crate::flags::output::TableOutput;
 use crate::output::refuse;
@@ -25,27 +23,13 @@ use crate::output::text::paragraph;
 /// Time limit for the optional read of the domain's earlier addresses.
 const JOURNAL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why a command cannot follow the roles.
-#[derive(Debug, thiserror::Error)]
-enum FollowRolesRefusal {
-    #[error(
-        "the cluster at --primary-endpoints serves users, and the configured dns-address belongs to the other \
-         cluster. Set dns-from, or pass --dns-address on the command line"
-    )]
-    DnsAddress,
-    #[error(
-        "--follow-roles cannot be used with this command, which belongs to an installation on one cluster. Pass \
-         --follow-roles=false"
-    )]
-    BoundToCluster,
-    #[error("nothing was changed, because this command needs both clusters. Run it again when they answer. {0}")]
-    NeedsBoth(String),
-}
-
 /// Applies `--follow-roles`, if it is set, and prints the observed roles on stderr.
 pub async fn apply_follow_roles(Invocation { config, mut command }: Invocation) -> Result<Invocation> {
     if config.follow_roles && matches!(command, CommandConfig::Bootstrap(_)) {
-        return refuse(FollowRolesRefusal::BoundToCluster);
+        return refuse(
+            "--follow-roles cannot be used with this command, which belongs to an installation on one cluster. Pass \
+             --follow-roles=false",
+        );
     }
     let Some(purpose) = command.profile().purpose.filter(|_| config.follow_roles) else {
         return Ok(Invocation { config, command });
@@ -77,7 +61,9 @@ async fn observe(config: &Config, command: &CommandConfig) -> Result<ObservedRol
         Some(errors) if matches!(command, CommandConfig::Undo(_)) && observed.roles.stranded.is_some() => {
             refuse(UndoRefusal::NewPrimaryUnavailable(errors))
         }
-        Some(errors) if needs_both => refuse(FollowRolesRefusal::NeedsBoth(errors)),
+        Some(errors) if needs_both => refuse(format!(
+            "nothing was changed, because this command needs both clusters. Run it again when they answer. {errors}"
+        )),
         _ => Ok(observed),
     }
 }
@@ -86,17 +72,17 @@ async fn observe(config: &Config, command: &CommandConfig) -> Result<ObservedRol
 /// because it applies only to the configured direction.
 async fn reverse_settings(config: &Config, command: &mut CommandConfig) -> Result<Vec<&'static str>> {
     let mut notices = Vec::new();
-    if let CommandConfig::Switchover(switchover) = command {
+    if let CommandConfig::Switchover(_, flags) = command {
         // `--follow-roles` has already reversed the direction, so `--switch-back` must not reverse it again.
-        switchover.flags.switch_back = false;
-        if switchover.flags.writers.stop_writers_command.take().is_some() {
+        flags.switch_back = false;
+        if flags.writers.stop_writers_command.take().is_some() {
             notices.push("--stop-writers-command is not run, because it stops the cluster at --primary-endpoints.");
         }
     }
     let recorded = recorded_addresses(config);
     match command {
-        CommandConfig::Switchover(SwitchoverConfig { procedure, .. })
-        | CommandConfig::Failover(FailoverConfig { procedure, .. })
+        CommandConfig::Switchover(procedure, _)
+        | CommandConfig::Failover(procedure, ..)
         | CommandConfig::Drill(DrillConfig { procedure, .. }) => {
             notices.extend(reverse_dns(config, &mut procedure.dns, &mut procedure.readiness.dns_from, recorded).await?);
         }
@@ -109,7 +95,10 @@ async fn reverse_settings(config: &Config, command: &mut CommandConfig) -> Resul
         CommandConfig::Dns(dns) if !is_on_command_line("--dns-address") => {
             reverse_dns(config, &mut dns.dns, &mut dns.dns_from, recorded).await?;
             if dns.dns.target.is_none() {
-                return refuse(FollowRolesRefusal::DnsAddress);
+                return refuse(
+                    "the cluster at --primary-endpoints serves users, and the configured dns-address belongs to the \
+                     other cluster. Set dns-from, or pass --dns-address on the command line",
+                );
             }
         }
         _ => {}

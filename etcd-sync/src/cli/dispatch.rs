@@ -83,8 +83,10 @@ fn command(Invocation { config, command }: Invocation) -> Running {
         CommandConfig::Prune(prune) => Box::pin(commands::prune::run(config, prune)),
         CommandConfig::Restore(restore) => Box::pin(commands::restore::run(config, restore)),
         CommandConfig::Accept(accept) => Box::pin(commands::accept::run(config, accept)),
-        CommandConfig::Switchover(switchover) => Box::pin(commands::switchover::run(config, switchover)),
-        CommandConfig::Failover(failover) => Box::pin(commands::failover::run(config, failover)),
+        CommandConfig::Switchover(shared, flags) => Box::pin(commands::switchover::run(config, shared, flags)),
+        CommandConfig::Failover(shared, flags, rewind) => {
+            Box::pin(commands::failover::run(config, shared, flags, rewind))
+        }
         CommandConfig::Rewind(rewind) => Box::pin(commands::rewind::run(config, rewind)),
         CommandConfig::Activate(activate) => Box::pin(commands::activate::run(config, activate)),
         CommandConfig::Drill(drill) => Box::pin(commands::drill::run(config, drill)),

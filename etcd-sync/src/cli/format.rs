@@ -22,7 +22,7 @@ impl CommandConfig {
         let backup = match self {
             CommandConfig::Accept(accept) => &accept.backup,
             CommandConfig::Discard(discard) => &discard.save_to,
-            CommandConfig::Failover(failover) => &failover.rewind.backup,
+            CommandConfig::Failover(_, _, rewind) => &rewind.backup,
             CommandConfig::Prune(prune) => &prune.backup,
             CommandConfig::Rejoin(rejoin) => &rejoin.backup,
             CommandConfig::Restore(restore) => &restore.shared.backup,

@@ -14,11 +14,11 @@ use crate::cli::args::{Cli, CommandArgs};
 use crate::cli::help::HELP;
 use crate::commands::{
     accept, activate, before_uninstall, bootstrap, check, completion, config, discard, dns, drill, failover, journal,
-    plan, preflight, prune, rejoin, restart_services, restore, revisions, rewind, sign, status, switchover, undo,
-    unlink,
+    plan, preflight, prune, rejoin, restart_services, restore, revisions, rewind, sign, status, undo, unlink,
 };
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::PARTLY_DONE;
+use crate::switch::flags::{ProcedureConfig, SwitchoverFlags};
 
 /// A command with its validated settings.
 #[derive(Clone, Debug)]
@@ -36,8 +36,8 @@ pub enum CommandConfig {
     Prune(prune::flags::PruneArgs),
     Restore(restore::flags::RestoreArgs),
     Accept(accept::flags::AcceptArgs),
-    Switchover(switchover::flags::SwitchoverConfig),
-    Failover(failover::flags::FailoverConfig),
+    Switchover(ProcedureConfig, SwitchoverFlags),
+    Failover(ProcedureConfig, failover::flags::FailoverFlags, failover::flags::RewindFlags),
     Rewind(rewind::flags::RewindArgs),
     Activate(activate::flags::ActivateArgs),
     Drill(drill::flags::DrillConfig),
@@ -134,10 +134,10 @@ impl Invocation {
             CommandArgs::Restore(args) => CommandConfig::Restore(args.validated(in_pod)?),
             CommandArgs::Accept(args) => CommandConfig::Accept(accept::flags::AcceptArgs { in_pod, by, ..args }),
             CommandArgs::Switchover(args) => {
-                CommandConfig::Switchover(switchover::flags::SwitchoverConfig::new(args, environment)?)
+                CommandConfig::Switchover(ProcedureConfig::new(args.procedure, environment)?, args.flags)
             }
             CommandArgs::Failover(args) => {
-                CommandConfig::Failover(failover::flags::FailoverConfig::new(args, environment)?)
+                CommandConfig::Failover(ProcedureConfig::new(args.procedure, environment)?, args.flags, args.rewind)
             }
             CommandArgs::Rewind(args) => CommandConfig::Rewind(args.with_environment(environment)),
             CommandArgs::Activate(args) => CommandConfig::Activate(args),

@@ -54,7 +54,7 @@ impl CommandConfig {
             C::Discard(args) => link(args.shared.confirm.output).advised_as("discard"),
             C::Dns(args) => promotion(args.output).needing(NO_ETCD),
             C::Drill(args) => link(args.procedure.confirm.output),
-            C::Failover(args) => link(args.procedure.confirm.output).advised_as("failover"),
+            C::Failover(procedure, ..) => link(procedure.confirm.output).advised_as("failover"),
             C::Journal(args) if args.abandon => Profile::new(args.output, Some(Purpose::OpenRun)).advised_as("journal"),
             // The journal is stored in the standby, and must be readable without the primary.
             C::Journal(args) => Profile::new(args.output, Some(Purpose::OpenRun)).needing(STANDBY),
@@ -72,7 +72,7 @@ impl CommandConfig {
             C::Rewind(args) if args.is_offline() => undirected(args.output()).needing(NO_ETCD),
             C::Rewind(args) => link(args.output()).needing(args.needs()),
             C::Status(args) => link(args.output.output).advised_as("status"),
-            C::Switchover(args) => link(args.procedure.confirm.output).advised_as("switchover"),
+            C::Switchover(procedure, _) => link(procedure.confirm.output).advised_as("switchover"),
             C::Undo(args) if args.reclaim.is_some() => undirected(args.confirm.output).advised_as("undo"),
             C::Undo(args) => link(args.confirm.output).advised_as("undo"),
             C::Unlink(args) => link(args.confirm.output).needing(STANDBY),

@@ -4,8 +4,7 @@ use anyhow::Result;
 
 use crate::flags::confirm::ConfirmArgs;
 use crate::output::{
-    Answer, Answers, CommandOutcome, CommandReport, Confirmation, Decision, Ending, Next, OnRefusal, Question, Stop,
-    show,
+    Answer, Answers, CommandOutcome, CommandReport, Decision, Ending, Next, OnRefusal, Question, Stop, show,
 };
 
 /// The parts of one command. [`perform`] calls them, and does all the printing and prompting that precedes the changes.
@@ -101,8 +100,5 @@ fn ask_about_risk(question: &Question, confirm: ConfirmArgs) -> Result<Answer> {
     if confirm.dry_run {
         return Ok(Answer::DryRun);
     }
-    Ok(match confirm.ask(&question.prompt, &question.expected)? {
-        Confirmation::Yes => Answer::Yes,
-        Confirmation::No(why) => Answer::No(why),
-    })
+    Ok(confirm.ask(&question.prompt, &question.expected)?.map_or_else(Answer::No, |()| Answer::Yes))
 }

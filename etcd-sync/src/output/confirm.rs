@@ -13,22 +13,6 @@ use crate::flags::confirm::ConfirmArgs;
 pub const PARTLY_DONE: &str =
     "Some of the changes may be made. Run the same command again: it finds out what is left, and continues.";
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Confirmation {
-    Yes,
-    No(Unconfirmed),
-}
-
-impl Confirmation {
-    /// Refuses unless the operator has confirmed.
-    pub fn or_refuse(self) -> Result<()> {
-        match self {
-            Confirmation::Yes => Ok(()),
-            Confirmation::No(reason) => refuse(reason),
-        }
-    }
-}
-
 /// Why there was no confirmation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unconfirmed {
@@ -80,21 +64,21 @@ impl Question {
 impl ConfirmArgs {
     /// Refuses unless the operator confirms a plan. The command's changes follow it.
     pub fn require(self, question: &Question) -> Result<()> {
-        self.ask(&question.prompt, &question.expected)?.or_refuse()?;
+        self.ask(&question.prompt, &question.expected)?.or_else(refuse)?;
         interrupt::set_note(PARTLY_DONE);
         Ok(())
     }
 
     /// Asks the operator to type `expected`, unless `--yes` is set.
-    pub fn ask(self, prompt: &str, expected: &str) -> Result<Confirmation> {
+    pub fn ask(self, prompt: &str, expected: &str) -> Result<Result<(), Unconfirmed>> {
         if self.yes {
-            return Ok(Confirmation::Yes);
+            return Ok(Ok(()));
         }
         if Reporter::installed().is_json() {
-            return Ok(Confirmation::No(Unconfirmed::JsonOutput));
+            return Ok(Err(Unconfirmed::JsonOutput));
         }
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-            return Ok(Confirmation::No(Unconfirmed::NoTerminal));
+            return Ok(Err(Unconfirmed::NoTerminal));
         }
         // Do not prompt if printing the plan failed.
         common_runtime::stdout::check()?;
@@ -110,10 +94,6 @@ impl ConfirmArgs {
         if answer != expected && !["", "n", "no", "q"].contains(&&*answer) {
             answer = ask(&format!("That does not match. Type {expected} to continue, or press Enter to cancel: "))?;
         }
-        Ok(if answer == expected {
-            Confirmation::Yes
-        } else {
-            Confirmation::No(Unconfirmed::OtherAnswer { expected: expected.to_owned() })
-        })
+        Ok(if answer == expected { Ok(()) } else { Err(Unconfirmed::OtherAnswer { expected: expected.to_owned() }) })
     }
 }

@@ -18,8 +18,9 @@ pub mod site;
 pub mod task;
 pub mod text;
 
-pub use confirm::{Confirmation, PARTLY_DONE, Question, Unconfirmed};
+pub use common_runtime::stdout::print;
+pub use confirm::{PARTLY_DONE, Question, Unconfirmed};
 pub use decision::{Answer, Answers, Decision, Next, Stop};
 pub use ending::{CommandOutcome, CommandReport, Ending, SetOnFailure, to_json};
 pub use refusal::{OnRefusal, Refused, is_refusal, refuse};
-pub use reporter::{Reporter, announce_values_on_stdout, instruct, palette, print, remark, show, show_paragraph};
+pub use reporter::{Reporter, announce_values_on_stdout, instruct, palette, remark, show, show_paragraph};

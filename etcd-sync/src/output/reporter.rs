@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Result, anyhow};
+use common_runtime::stdout::print;
 use common_text::style::Palette;
 use etcd_sync_model::situation::AdviceReport;
 use serde_json::{Value, json};
@@ -64,7 +65,7 @@ impl Reporter {
         }
         // Print the refusal first, because the advice can take seconds if a cluster is down.
         if let Some(refused) = error.and_then(|error| error.downcast_ref::<Refused>()).filter(|_| explains_on_stderr) {
-            write_to_stderr(&format!("etcd-sync: {}\n", refused.text()));
+            remark(&format!("etcd-sync: {}\n", refused.text()));
         }
         let advice = advice.await;
         if self.is_json() {
@@ -72,7 +73,7 @@ impl Reporter {
         }
         if is_refused {
             if let Some(advice) = advice.filter(|_| explains_on_stderr) {
-                write_to_stderr(&format!("\n{}", advice.text()));
+                remark(&format!("\n{}", advice.text()));
             }
             return Ok(CommandOutcome::Differences);
         }
@@ -97,7 +98,7 @@ impl Reporter {
     }
 
     fn write(self, text: &str) {
-        if self.streams_data { write_to_stderr(text) } else { print(text) }
+        if self.streams_data { remark(text) } else { print(text) }
     }
 }
 
@@ -141,17 +142,7 @@ pub fn announce_values_on_stdout() {
 /// Prints what the operator must do before the command can continue. With JSON output, it goes to stderr.
 pub fn instruct(text: &str) {
     let reporter = Reporter::installed();
-    if reporter.is_json() { write_to_stderr(text) } else { reporter.write(text) }
-}
-
-/// Prints a note on stderr, for a command whose stdout other programs read.
-pub fn remark(text: &str) {
-    write_to_stderr(text);
-}
-
-/// Writes data to stdout unchanged. Any failure but a closed pipe makes the command end with exit code 2.
-pub fn print(data: &str) {
-    common_runtime::stdout::print(data);
+    if reporter.is_json() { remark(text) } else { reporter.write(text) }
 }
 
 /// The palette for reports on stdout.
@@ -159,7 +150,8 @@ pub fn palette() -> Palette {
     if common_runtime::color::is_enabled(&std::io::stdout()) { Palette::COLORED } else { Palette::PLAIN }
 }
 
-fn write_to_stderr(text: &str) {
+/// Prints a note on stderr, for a command whose stdout other programs read.
+pub fn remark(text: &str) {
     // A failure cannot be reported anywhere, and must not interrupt the command.
     let _ = common_runtime::countdown::while_hidden(|| std::io::stderr().write_all(text.as_bytes()));
 }

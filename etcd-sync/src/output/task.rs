@@ -3,6 +3,7 @@
 use common_text::style::{Palette, Tone};
 use common_text::{WIDTH, wrap};
 use serde::{Serialize, Serializer};
+use serde_json::json;
 
 /// Formats a shell command as indented lines. A long command is split only at places where the shell still accepts it
 /// when pasted.
@@ -73,12 +74,6 @@ impl ManualTask {
 impl Serialize for ManualTask {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let command = self.command.as_ref().map(|command| format!(" {command}")).unwrap_or_default();
-        TaskJson { what: self.description.clone() + &command, urgent: self.urgent }.serialize(serializer)
+        json!({"what": self.description.clone() + &command, "urgent": self.urgent}).serialize(serializer)
     }
-}
-
-#[derive(Serialize)]
-struct TaskJson {
-    what: String,
-    urgent: bool,
 }

@@ -1,6 +1,6 @@
 //! Executes the steps of a journaled run in order.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result};
 use common_runtime::interrupt;
@@ -15,7 +15,7 @@ use tracing::{Instrument, info_span, warn};
 use super::journal::{Journal, new_id};
 use super::lock::RunLock;
 use super::plan::{SwitchRefusal, run_report};
-use super::report::JournalCopy;
+use crate::output::text::labelled;
 use crate::output::{is_refusal, palette, refuse, show};
 
 /// The steps of one command.
@@ -200,9 +200,10 @@ impl Executor<'_> {
         Ok(open.filter(|journal| journal.run().command == self.command))
     }
 
-    /// Finds the copy of a run's journal.
-    pub fn journal_copy(&self, run: &Run) -> JournalCopy {
+    /// The line of a report that names the copy of a run's journal, if there is one.
+    pub fn journal_copy(&self, run: &Run) -> String {
         let path = self.journal_folder.map(|folder| super::journal::copy_path(folder, run));
-        JournalCopy(path.filter(|path| path.exists()))
+        let line = |path: PathBuf| labelled("Journal         ", &path.display().to_string());
+        path.filter(|path| path.exists()).map(line).unwrap_or_default()
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, duration, non_empty_text, number};
-use etcd_sync_config::environment::{operator_name, state_folder};
+use etcd_sync_config::environment::{operator_name, service_host, state_folder};
 use etcd_sync_dns::flags::{DnsArgs, DnsConfig};
 
 use super::start::flags::StartArgs;
@@ -136,6 +136,8 @@ pub struct ProcedureConfig {
     pub before_elasticsearch_command: Option<String>,
     /// The user and host that run the command.
     pub by: String,
+    /// The command runs in a pod, where files outside volumes are lost.
+    pub in_pod: bool,
 }
 
 impl ProcedureConfig {
@@ -157,6 +159,7 @@ impl ProcedureConfig {
             restart,
             before_elasticsearch_command: args.before_elasticsearch_command,
             by: operator_name(environment),
+            in_pod: service_host(environment).is_some(),
         })
     }
 }

@@ -70,10 +70,7 @@ impl RunLock {
         };
         match led.context("the journal cannot be written")? {
             Some(lock) => Ok(lock),
-            None => {
-                let lock_holder = RunLock::holder(etcd, keys).await?.unwrap_or_else(|| "another command".to_owned());
-                bail!("{lock_holder} is executing a run of this pair. Wait for that command, or stop it first")
-            }
+            None => bail!(held_text(RunLock::holder(etcd, keys).await?.as_deref().unwrap_or("another command"))),
         }
     }
 
@@ -102,6 +99,11 @@ impl RunLock {
             warn!(%error, "cannot release the run lock; the next command waits {:?}", self.ttl);
         }
     }
+}
+
+/// The message for a command that cannot get the lock.
+pub fn held_text(holder: &str) -> String {
+    format!("{holder} is executing a run of this pair. Wait for that command, or stop it first")
 }
 
 /// Chooses the lock's TTL from the time of one write that changes no key. After a failure, the campaign reports it.

@@ -56,7 +56,7 @@ use crate::output::site::Site;
 
 pub use self::checked::{CheckedSwitch, prepare_switch};
 pub use self::execute::{AttemptResult, Executor, PreparedRun, Steps, refusal_effect};
-pub use self::report::{JournalCopy, SwitchReport, run_json};
+pub use self::report::{SwitchReport, run_json};
 
 /// A full probe of the primary is repeated before the promotion if the last one is older.
 const PROBE_AGE_MAX: Duration = Duration::from_secs(2);

@@ -9,10 +9,10 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::StateKeys;
 use etcd_sync_core::revision::PrimaryRevision;
-use etcd_sync_model::journal::{Command, Run};
+use etcd_sync_model::journal::Run;
 use etcd_sync_model::observation::{Clusters, Observation, ObservedCluster};
 use etcd_sync_model::read_error::ReadError;
-use etcd_sync_model::situation::{OpenRun, RunCommand};
+use etcd_sync_model::situation::OpenRun;
 use etcd_sync_model::status::Head;
 
 use crate::cluster::read::has_any;
@@ -101,13 +101,6 @@ async fn read_open_run(etcd: &Etcd, keys: &StateKeys, id: &str) -> Result<OpenRu
     let key = keys.journal_entry(id);
     let lock_holders = vec![KeyRange::prefix(&keys.runner_prefix)];
     let ((entry, _), is_executing) = tokio::try_join!(etcd.get(&key), has_any(etcd, lock_holders))?;
-    let command = match entry.and_then(|entry| Run::decode(&entry.value).ok()).map(|run| run.command) {
-        Some(Command::Switchover) => RunCommand::Switchover,
-        Some(Command::Failover) => RunCommand::Failover,
-        Some(Command::Rejoin) => RunCommand::Rejoin,
-        Some(Command::Discard) => RunCommand::Discard,
-        Some(Command::Undo) => RunCommand::Undo,
-        None => RunCommand::Unknown,
-    };
+    let command = entry.and_then(|entry| Run::decode(&entry.value).ok()).map(|run| run.command);
     Ok(OpenRun { command, is_executing })
 }

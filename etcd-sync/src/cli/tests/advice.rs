@@ -4,9 +4,10 @@
 mod states;
 
 use etcd_sync_core::link::side::Sides;
+use etcd_sync_model::journal::Command;
 use etcd_sync_model::situation::{
     Action, Advice, ClusterRole, ClusterState, DirectWrites, Installation, LastCheck, OpenRun, PairState, Pause,
-    Promoted, RunCommand, Source, advise,
+    Promoted, Source, advise,
 };
 
 use super::*;

@@ -89,7 +89,7 @@ impl Operation for Discard<'_> {
         if let Some(changes) = &facts.state.changes {
             // Refuse before the operator stops the writers.
             changes.backup.check_later_values()?;
-            writers::ask_to_stop(rejoin, args).await?.or_refuse()?;
+            writers::ask_to_stop(rejoin, args).await?.or_else(refuse)?;
             runs::abandon(rejoin, &facts.abandoned_runs).await?;
         }
         let outcome = rejoin.execute(&facts.state, prepared, DiscardSteps::new(args, &facts), report).await;

@@ -12,14 +12,14 @@ use super::flags::DiscardArgs;
 use crate::output::site::Site;
 use crate::output::task::command_text;
 use crate::output::text::paragraph;
-use crate::output::{Confirmation, instruct};
+use crate::output::{Unconfirmed, instruct};
 use crate::switch::idle::{IDLE_TIME, Stop, await_idle};
 use crate::switch::rejoin::Rejoin;
 
 /// Shows how to stop the writers and asks whether that is done, unless a command stops them.
-pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardArgs) -> Result<Confirmation> {
+pub async fn ask_to_stop(shared: &Rejoin<'_>, options: &DiscardArgs) -> Result<Result<(), Unconfirmed>> {
     if options.stop_discarded_command.is_some() {
-        return Ok(Confirmation::Yes);
+        return Ok(Ok(()));
     }
     let cluster = shared.config.standby.label();
     let mut text = "\n".to_owned();

@@ -1,15 +1,13 @@
 //! The flags of `failover`.
 
 use clap::Args;
-use common_runtime::config::{ConfigError, Environment};
 use common_runtime::flags::{Switch, non_empty_text, number};
-use etcd_sync_config::environment::service_host;
 use etcd_sync_model::promotion::{Consent, Despite};
 
 use crate::flags::other_scope::OtherScopeArgs;
 use crate::flags::outage::OutageArgs;
 use crate::flags::output::{FileOrStdout, file_or_stdout};
-use crate::switch::flags::{ProcedureArgs, ProcedureConfig, WriterFlags};
+use crate::switch::flags::{ProcedureArgs, WriterFlags};
 use crate::write_back::moment::When;
 
 /// `etcd-sync failover`.
@@ -53,10 +51,6 @@ pub struct RewindFlags {
 
     #[command(flatten)]
     pub writers: WriterFlags,
-
-    /// The command runs in a pod, where files outside volumes are lost.
-    #[arg(skip)]
-    pub in_pod: bool,
 }
 
 /// The flags that only `failover` has.
@@ -98,19 +92,5 @@ impl FailoverFlags {
             missed: self.accept_missing,
             mismatched: self.accept_mismatched,
         }
-    }
-}
-
-#[derive(Clone, Debug)]
-pub struct FailoverConfig {
-    pub procedure: ProcedureConfig,
-    pub flags: FailoverFlags,
-    pub rewind: RewindFlags,
-}
-
-impl FailoverConfig {
-    pub fn new(args: FailoverArgs, environment: &Environment) -> Result<FailoverConfig, ConfigError> {
-        let rewind = RewindFlags { in_pod: service_host(environment).is_some(), ..args.rewind };
-        Ok(FailoverConfig { procedure: ProcedureConfig::new(args.procedure, environment)?, flags: args.flags, rewind })
     }
 }

@@ -10,17 +10,23 @@ use etcd_sync_config::Config;
 use etcd_sync_core::link::side::Sides;
 use etcd_sync_model::journal::Command;
 
-use self::flags::FailoverConfig;
+use self::flags::{FailoverFlags, RewindFlags};
 use self::plan::{FailoverFacts, FailoverRules};
 use self::read::Failover;
 use super::change::{self, Operation};
 use crate::output::text::paragraph;
 use crate::output::{Answers, CommandOutcome, Decision, Ending, OnRefusal};
+use crate::switch::flags::ProcedureConfig;
 use crate::switch::steps::{self, SwitchKind, SwitchSteps};
 use crate::switch::{CheckedSwitch, Context, SwitchReport, prepare_switch, refusal_effect};
 
 /// Runs the checks, shows the loss and the plan, and executes the steps. Exits with 1 if refused or if a step fails.
-pub async fn run(config: Config, FailoverConfig { procedure, flags, rewind }: FailoverConfig) -> Result<Ending> {
+pub async fn run(
+    config: Config,
+    procedure: ProcedureConfig,
+    flags: FailoverFlags,
+    rewind: RewindFlags,
+) -> Result<Ending> {
     let context = Context::for_failover(&config, &procedure).await?;
     let open = context.executor(Command::Failover).own_open_run().await?;
     let resumed = open.and_then(|journal| journal.run().rewind_target().cloned());

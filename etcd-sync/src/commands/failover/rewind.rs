@@ -42,7 +42,8 @@ async fn prepare<'a>(failover: &Failover<'a>) -> Result<(PreparedRun, RewindStep
         }
     };
     let stops_primary = failover.flags.despite_live_primary.is_none() && is_primary_up(context).await?;
-    let steps = RewindSteps::new(target, stops_primary.then_some(&flags.writers), flags.backup.clone(), flags.in_pod);
+    let writers = stops_primary.then_some(&flags.writers);
+    let steps = RewindSteps::new(target, writers, flags.backup.clone(), context.procedure.in_pod);
     let mut plan = steps::plan(context, Command::Failover, None);
     steps.add_to(context, &mut plan);
     Ok((prepare_switch(context, Command::Failover, plan).await?, steps, log))

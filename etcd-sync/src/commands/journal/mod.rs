@@ -21,7 +21,7 @@ use crate::output::task::ManualTask;
 use crate::output::text::paragraph;
 use crate::output::{CommandOutcome, CommandReport, Ending, palette, refuse};
 use crate::switch::journal::{Journal, is_out_of_space};
-use crate::switch::lock::RunLock;
+use crate::switch::lock::{RunLock, held_text};
 use crate::switch::plan::enable_api_servers_task;
 use crate::switch::plan::run_report::{self, table};
 use crate::switch::role::DemotedPrimary;
@@ -51,8 +51,10 @@ pub async fn run(config: Config, options: JournalArgs) -> Result<Ending> {
     };
     let Some(run) = runs.into_iter().find(|run| run.id == id) else {
         return refuse(match unreadable {
-            Some(error) => JournalRefusal::NotInReadableJournal { run: id, error },
-            None => JournalRefusal::NoSuchRun { link: config.link, run: id },
+            Some(error) => {
+                format!("this cluster's journal has no run {id}, and the other cluster cannot be read: {error}")
+            }
+            None => format!("the journal of pair {} has no run {id}. `etcd-sync journal` lists all runs", config.link),
         });
     };
     let outcome = CommandOutcome::success_if(run.state != State::Open);
@@ -99,35 +101,13 @@ async fn abandon(config: &Config, options: &JournalArgs) -> Result<Ending> {
         }
         // A full etcd grants no lock, and accepts no further step of the run.
         Err(error) if is_out_of_space(&error) => match RunLock::holder(&pair.standby, &pair.keys).await? {
-            Some(holder) => return refuse(JournalRefusal::Running { holder }),
+            Some(holder) => return refuse(held_text(&holder)),
             None => abandon.await?,
         },
         Err(error) => return Err(error),
     };
     let json = json!({"run": run.as_ref().map(run_json), "said": message});
     Ok(Ending::new(JournalReport { text: message, json }, Ok(CommandOutcome::Success)))
-}
-
-#[derive(Debug, thiserror::Error)]
-enum JournalRefusal {
-    #[error("every run is finished, so there is nothing to abandon")]
-    AllFinished,
-    #[error("{holder} is executing a run of this pair. Wait for that command, or stop it first")]
-    Running { holder: String },
-    #[error(
-        "every run is finished, so there is nothing to abandon. The primary keeps the demotion mark of run {run}, \
-         because that run switched over from it or belongs to another cluster"
-    )]
-    MarkStays { run: String },
-    #[error("the journal of pair {link} has no run {run}. `etcd-sync journal` lists all runs")]
-    NoSuchRun { link: String, run: String },
-    #[error("this cluster's journal has no run {run}, and the other cluster cannot be read: {error}")]
-    NotInReadableJournal { run: String, error: String },
-    #[error(
-        "every run is finished, so there is nothing to abandon. The primary cannot be read, so it may keep a demotion \
-         mark. Run this command again when it answers: {error}"
-    )]
-    MarkUnknown { error: String },
 }
 
 /// Returns the abandoned run and a message for the operator. Refuses if there is nothing to abandon.
@@ -240,17 +220,26 @@ async fn abandon_open_run(config: &Config, pair: &Pair, options: &JournalArgs) -
 
 /// Clears the demotion mark of a run that was abandoned while the primary was down.
 async fn clear_stale_mark(config: &Config, pair: &Pair) -> Result<(Option<Run>, String)> {
+    const FINISHED: &str = "every run is finished, so there is nothing to abandon";
     let token = match read_within(PRIMARY_TIMEOUT, demoted_by(pair)).await {
         Ok(Some(token)) => token,
-        Ok(None) => return refuse(JournalRefusal::AllFinished),
-        Err(error) => return refuse(JournalRefusal::MarkUnknown { error: format!("{error:#}") }),
+        Ok(None) => return refuse(FINISHED),
+        Err(error) => {
+            return refuse(format!(
+                "{FINISHED}. The primary cannot be read, so it may keep a demotion mark. Run this command again when \
+                 it answers: {error:#}"
+            ));
+        }
     };
     let record = read_snapshot(&pair.standby, &pair.keys).await?;
     let runs = Journal::all(&pair.standby, &pair.keys).await?;
     let run = runs.into_iter().find(|run| run.id == token);
     let abandoned = run.as_ref().map_or(Promotion::is_unjournaled(&token), |run| run.state == State::Abandoned);
     if record.role() != Role::Standby || !abandoned {
-        return refuse(JournalRefusal::MarkStays { run: token });
+        return refuse(format!(
+            "{FINISHED}. The primary keeps the demotion mark of run {token}, because that run switched over from it or \
+             belongs to another cluster"
+        ));
     }
     let may_have_guards = run.as_ref().is_some_and(|run| run.last(Step::Promote).is_some());
     Ok((run, paragraph(&clear_mark(config, pair, &token, may_have_guards).await)))

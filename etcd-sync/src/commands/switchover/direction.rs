@@ -15,67 +15,50 @@ use etcd_sync_pair::read::read_within;
 use etcd_sync_pair::record::snapshot::read_snapshot;
 use tracing::warn;
 
-use super::flags::SwitchoverConfig;
 use crate::checks::default_dns_from;
 use crate::checks::liveness::PRIMARY_TIMEOUT;
 use crate::output::refuse;
-use crate::switch::flags::ProcedureConfig;
+use crate::switch::flags::{ProcedureConfig, SwitchoverFlags};
 use crate::switch::journal::Journal;
 
-#[derive(Debug, thiserror::Error)]
-enum SwitchDirectionRefusal {
-    #[error(
-        "the roles are the reverse of this configuration: the cluster at --standby-endpoints is the primary now. To \
-         switch back, pass --switch-back, or omit --yes to confirm at the prompt"
-    )]
-    NeedsFlag,
-    #[error(
-        "--switch-back is set, but the cluster at --primary-endpoints is not a standby of the other cluster. See \
-         `etcd-sync status`"
-    )]
-    NotReversed,
-    #[error(
-        "this cluster is the primary, and a switchover stops its API servers. Run the command in the pod of the \
-         other cluster"
-    )]
-    InPod,
-    #[error(
-        "`undo --reclaim` has overridden run {0}, and users may work on the reclaimed cluster. End the run with \
-         `etcd-sync journal --abandon`, then see `etcd-sync status`"
-    )]
-    Reclaimed(String),
-}
-
 /// Swaps the clusters in the configuration if their roles are reversed, and then returns a notice for the operator.
-pub async fn choose(config: Config, options: &mut SwitchoverConfig) -> Result<(Config, Option<String>)> {
-    if config.follow_roles {
-        // `--follow-roles` has already chosen the direction.
-        return if options.flags.switch_back {
-            refuse(SwitchDirectionRefusal::NotReversed)
-        } else {
-            Ok((config, None))
-        };
-    }
+pub async fn choose(
+    config: Config,
+    procedure: &mut ProcedureConfig,
+    flags: &mut SwitchoverFlags,
+) -> Result<(Config, Option<String>)> {
     let is_reversed = match Box::pin(command_direction(&config, Purpose::Switchover)).await {
         Ok(direction) => direction == Direction::Reversed,
         // The operator did not ask for the reverse. The checks of the configured direction report the cluster.
-        Err(DirectionError::Unreadable(_)) if !options.flags.switch_back => false,
+        Err(DirectionError::Unreadable(_)) if !flags.switch_back => false,
         Err(error) => return Err(error.into()),
     };
-    match (is_reversed, options.flags.switch_back) {
-        (false, false) => return Ok((config, None)),
-        (false, true) => return refuse(SwitchDirectionRefusal::NotReversed),
-        (true, _) if options.in_pod => return refuse(SwitchDirectionRefusal::InPod),
-        (true, false) if options.procedure.confirm.yes && !options.procedure.confirm.dry_run => {
-            return refuse(SwitchDirectionRefusal::NeedsFlag);
-        }
-        (true, _) => {}
+    if !is_reversed && !flags.switch_back {
+        return Ok((config, None));
+    }
+    if !is_reversed {
+        return refuse(
+            "--switch-back is set, but the cluster at --primary-endpoints is not a standby of the other cluster. See \
+             `etcd-sync status`",
+        );
+    }
+    if procedure.in_pod {
+        return refuse(
+            "this cluster is the primary, and a switchover stops its API servers. Run the command in the pod of the \
+             other cluster",
+        );
+    }
+    if !flags.switch_back && procedure.confirm.yes && !procedure.confirm.dry_run {
+        return refuse(
+            "the roles are the reverse of this configuration: the cluster at --standby-endpoints is the primary now. To \
+             switch back, pass --switch-back, or omit --yes to confirm at the prompt",
+        );
     }
     let mut notice = "The roles are the reverse of this configuration, so this switches BACK.".to_owned();
-    if options.flags.writers.stop_writers_command.take().is_some() {
+    if flags.writers.stop_writers_command.take().is_some() {
         notice += " --stop-writers-command is not run, because it stops the other cluster.";
     }
-    let ProcedureConfig { dns, readiness, .. } = &mut options.procedure;
+    let ProcedureConfig { dns, readiness, .. } = procedure;
     let recorded = async { addresses_before(&Pair::new(&config)?).await };
     if let Some(dns_notice) = reverse_dns(&config, dns, &mut readiness.dns_from, recorded).await? {
         notice = format!("{notice} {dns_notice}");
@@ -111,7 +94,12 @@ pub async fn reverse_dns(
 pub async fn check_not_reclaimed(pair: &Pair, run: &str) -> Result<()> {
     let read = async { anyhow::Ok(read_snapshot(&pair.primary, &pair.keys).await?.reclaim.get()?) };
     match read_within(PRIMARY_TIMEOUT, read).await {
-        Ok(Some(reclaim)) if reclaim.run == run => return refuse(SwitchDirectionRefusal::Reclaimed(run.to_owned())),
+        Ok(Some(reclaim)) if reclaim.run == run => {
+            return refuse(format!(
+                "`undo --reclaim` has overridden run {run}, and users may work on the reclaimed cluster. End the run \
+                 with `etcd-sync journal --abandon`, then see `etcd-sync status`"
+            ));
+        }
         Ok(_) => {}
         // The steps after the promotion must not depend on the old primary.
         Err(_) => warn!("the old primary does not answer, so it is not known whether it was reclaimed"),

@@ -13,28 +13,25 @@ use etcd_sync_model::journal::account::Account;
 use etcd_sync_model::journal::{Command, Run, loss_report};
 use etcd_sync_pair::cluster::history_size;
 use etcd_sync_pair::guards::DemotedPair;
-use serde_json::{Value, json};
 
-use self::flags::SwitchoverConfig;
 use self::plan::SwitchoverFacts;
 use super::change::{Operation, perform};
 use crate::checks::text::readiness_text;
 use crate::output::guards::pods;
 use crate::output::text::paragraph;
-use crate::output::{Answers, CommandOutcome, CommandReport, Decision, Ending, palette};
+use crate::output::{Answers, CommandOutcome, Decision, Ending, palette};
 use crate::switch::account::{add_preflight, link_state};
-use crate::switch::flags::SwitchoverFlags;
+use crate::switch::flags::{ProcedureConfig, SwitchoverFlags};
 use crate::switch::incremental::IncrementalComparison;
 use crate::switch::preflight::run_switchover_preflight;
 use crate::switch::steps::{self, SharedVolumes, SwitchKind, SwitchSteps};
 use crate::switch::{CheckedSwitch, Context, SwitchReport, facts, prepare_switch, refusal_effect};
 
 /// Runs the checks, shows the plan, and executes the steps. Exits with 1 if refused or if a step fails.
-pub async fn run(config: Config, mut options: SwitchoverConfig) -> Result<Ending> {
-    let (config, notice) = direction::choose(config, &mut options).await?;
-    let SwitchoverConfig { procedure, flags, .. } = &options;
-    let context = Context::new(&config, procedure).await?;
-    let ending = perform(&Switchover { context: &context, flags, notice }, procedure.confirm).await;
+pub async fn run(config: Config, mut procedure: ProcedureConfig, mut flags: SwitchoverFlags) -> Result<Ending> {
+    let (config, notice) = direction::choose(config, &mut procedure, &mut flags).await?;
+    let context = Context::new(&config, &procedure).await?;
+    let ending = perform(&Switchover { context: &context, flags: &flags, notice }, procedure.confirm).await;
     context.record_refusal(&ending).await?;
     Ok(ending)
 }
@@ -49,7 +46,7 @@ struct Switchover<'a> {
 impl<'a> Operation for Switchover<'a> {
     /// The facts are `None` if an earlier attempt has promoted the standby.
     type Facts = (CheckedSwitch<'a>, Option<SwitchoverFacts>);
-    type Plan = SwitchoverReport;
+    type Plan = SwitchReport;
 
     fn title(&self) -> String {
         let Sides { primary, standby } = self.context.config.labels();
@@ -76,32 +73,29 @@ impl<'a> Operation for Switchover<'a> {
         Ok((CheckedSwitch { prepared, steps }, facts))
     }
 
-    fn decide(&self, (switch, facts): &Self::Facts, _: &Answers) -> Result<Decision<SwitchoverReport>> {
+    fn decide(&self, (switch, facts): &Self::Facts, _: &Answers) -> Result<Decision<SwitchReport>> {
         let accepted = &self.context.procedure.accept;
-        let report = SwitchoverReport {
-            switch: SwitchReport::stopped(switch.prepared.run.clone()),
-            refused_preflight: facts.as_ref().map(|facts| facts.preflight.clone()),
-        };
+        let report = SwitchReport::stopped(switch.prepared.run.clone());
         Ok(Decision::new(report, switch.prepared.history_text(), |report, text| {
             if let Some(facts) = facts {
+                report.show_preflight(facts.preflight.clone());
                 text.push(readiness_text(Command::Switchover, &facts.findings, accepted, palette()));
                 facts.check(accepted, text)?;
-                text.push(loss_report::brief(&report.switch.run.account()) + &facts.ending_pods);
-                report.switch.run.accepted.checks.clone_from(accepted);
-                report.refused_preflight = None;
+                text.push(loss_report::brief(&report.run.account()) + &facts.ending_pods);
+                report.run.accepted.checks.clone_from(accepted);
             }
-            Ok(self.context.present(&mut report.switch, facts.as_ref().and_then(|facts| facts.space.as_ref()), text))
+            Ok(self.context.present(report, facts.as_ref().and_then(|facts| facts.space.as_ref()), text))
         }))
     }
 
     /// The steps read the roles and both clusters' changes again, with the run lock taken.
-    async fn execute(&self, (mut switch, _): Self::Facts, report: &mut SwitchoverReport) -> Result<CommandOutcome> {
-        switch.prepared.run = report.switch.run.clone();
-        switch.execute(&mut report.switch).await
+    async fn execute(&self, (mut switch, _): Self::Facts, report: &mut SwitchReport) -> Result<CommandOutcome> {
+        switch.prepared.run = report.run.clone();
+        switch.execute(report).await
     }
 
-    fn refusal_effect(report: &SwitchoverReport) -> Option<&'static str> {
-        Some(refusal_effect(&report.switch.run))
+    fn refusal_effect(report: &SwitchReport) -> Option<&'static str> {
+        Some(refusal_effect(&report.run))
     }
 }
 
@@ -157,21 +151,5 @@ impl Switchover<'_> {
         }
         facts.lasting_writers = Box::pin(steps::lasting_writers(context, &flags.writers, volumes)).await?;
         Ok(facts)
-    }
-}
-
-struct SwitchoverReport {
-    switch: SwitchReport,
-    /// The preflight's JSON document, if a check has stopped the switchover.
-    refused_preflight: Option<Value>,
-}
-
-impl CommandReport for SwitchoverReport {
-    fn text(&self) -> String {
-        self.switch.text()
-    }
-
-    fn json(&self) -> Value {
-        self.refused_preflight.as_ref().map_or_else(|| self.switch.json(), |preflight| json!({"preflight": preflight}))
     }
 }

@@ -152,24 +152,20 @@ fn progress_width(run: &Run) -> usize {
 
 /// The final status, with the recovery point and the recovery time.
 pub fn end_text(run: &Run) -> String {
+    let promoted_but = |problem: &str| {
+        let new = run.standby_name.as_deref().unwrap_or("the standby");
+        paragraph(&format!("The {} has promoted {new}, but {problem} (run {}).", run.command.name(), run.id))
+    };
     let mut text = String::new();
     match run.state {
         State::Completed if !run.command.is_switch() && has_warnings(run) => {
             text += &format!("The {} ended with a warning (run {}).\n", run.command.name(), run.id);
         }
-        State::Open | State::Completed if let Some(problem) = start_problem(run) => {
-            let new = run.standby_name.as_deref().unwrap_or("the standby");
-            let command = run.command.name();
-            text += &paragraph(&format!("The {command} has promoted {new}, but {problem} (run {}).", run.id));
-        }
+        State::Open | State::Completed if let Some(problem) = start_problem(run) => text += &promoted_but(&problem),
         State::Completed => text += &format!("The {} is complete (run {}).\n", run.command.name(), run.id),
         State::Abandoned => text += &format!("Run {} was abandoned.\n", run.id),
         State::Undone => text += &format!("Run {} was reversed by `etcd-sync undo` or `discard`.\n", run.id),
-        State::Open if run.lacks_api_server() => {
-            let new = run.standby_name.as_deref().unwrap_or("the standby");
-            let command = run.command.name();
-            text += &paragraph(&format!("The {command} has promoted {new}, but NOTHING SERVES YET (run {}).", run.id));
-        }
+        State::Open if run.lacks_api_server() => text += &promoted_but("NOTHING SERVES YET"),
         State::Open => {
             let next = run.next().map_or("", Step::name);
             let advice = format!(
@@ -188,8 +184,8 @@ pub fn end_text(run: &Run) -> String {
                 Some(_) => "from stopping the writers",
                 None => "from the start of this command",
             };
-            let took = span(recovery.until_ms.since(recovery.from_ms));
-            let until = match run.start_summary().filter(|start| start.ready_ms == Some(recovery.until_ms)) {
+            let took = span(recovery.end.since(recovery.start));
+            let until = match run.start_summary().filter(|start| start.ready_ms == Some(recovery.end)) {
                 Some(start) if start.wanted > 0 => "the workloads were ready",
                 _ if run.has_waited_for_api_server() => "an API server answered",
                 _ => "the domain was verified",
@@ -283,18 +279,6 @@ fn replanned_text(run: &Run, attempt: usize) -> String {
     lines.collect()
 }
 
-/// One line of a list of runs.
-fn row(run: &Run) -> [String; 5] {
-    let first = run.attempts.first();
-    [
-        run.id.clone(),
-        run.command.name().into(),
-        run.state.name().into(),
-        run.next().map_or("-".into(), |step| step.name().into()),
-        first.map_or("-".into(), |attempt| attempt.by.clone()),
-    ]
-}
-
 pub fn json(run: &Run) -> RunJson<'_> {
     let recovery = run.outage_period();
     let duration = |step: Step| {
@@ -310,7 +294,7 @@ pub fn json(run: &Run) -> RunJson<'_> {
         nothing_lost: run.command.is_switch().then(|| run.has_lost_nothing()),
         account: run.command.is_switch().then(|| loss_report::json(&run.account())),
         left_to_you: manual_tasks(run),
-        recovery_time_milliseconds: recovery.map(|recovery| recovery.until_ms.ms_since(recovery.from_ms)),
+        recovery_time_milliseconds: recovery.map(|recovery| recovery.end.ms_since(recovery.start)),
         took_milliseconds: took,
     }
 }
@@ -325,8 +309,12 @@ pub fn table(runs: &[Run], link: &str) -> String {
         return format!("The journal of pair {link} is empty: it has no failover, switchover or rejoin.\n");
     }
     let head = ["RUN", "COMMAND", "STATE", "NEXT", "BY"].map(str::to_owned);
-    let rows: Vec<[String; 5]> = std::iter::once(head).chain(runs.iter().map(row)).collect();
-    common_text::table(&rows)
+    let row = |run: &Run| {
+        let by = run.attempts.first().map_or("-", |attempt| &attempt.by);
+        [run.id.as_str(), run.command.name(), run.state.name(), run.next().map_or("-", Step::name), by]
+            .map(str::to_owned)
+    };
+    common_text::table(&Vec::from_iter(std::iter::once(head).chain(runs.iter().map(row))))
 }
 
 /// A [`Run`] in a JSON document.

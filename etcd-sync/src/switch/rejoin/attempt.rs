@@ -80,7 +80,7 @@ impl Rejoin<'_> {
         if steps.skipped.is_some() {
             show("An earlier run was interrupted before it recorded its end. Recording it now.\n");
             let AttemptResult { run, error } = Box::pin(executor.execute(prepared, &mut steps)).await?;
-            show(&(executor.journal_copy(&run).text() + "\n"));
+            show(&(executor.journal_copy(&run) + "\n"));
             error.map_or(Ok(()), Err)?;
             report.run = Some(run);
             report.skipped = steps.skipped;

@@ -10,7 +10,6 @@ use crate::output::site::Site;
 use crate::output::task::ManualTask;
 use crate::output::text::{labelled, paragraph};
 use crate::output::{CommandOutcome, CommandReport, SetOnFailure, palette, to_json};
-use crate::switch::JournalCopy;
 use crate::switch::plan::run_report;
 
 /// The plan, and how far the command has come.
@@ -33,7 +32,7 @@ pub struct Report {
     /// The result of executing the steps.
     pub result: Option<RejoinResult>,
     pub has_failed: bool,
-    pub journal_copy: JournalCopy,
+    pub journal_copy: String,
     pub manual_tasks: Vec<ManualTask>,
 }
 
@@ -47,7 +46,7 @@ impl CommandReport for Report {
         }
         let Some(done) = &self.result else { return String::new() };
         let tasks = ManualTask::text(&self.manual_tasks, palette());
-        format!("\n{}{}\n{}{tasks}", done.text(self.terms, palette()), self.journal_copy.text(), self.status_text(done))
+        format!("\n{}{}\n{}{tasks}", done.text(self.terms, palette()), self.journal_copy, self.status_text(done))
     }
 
     fn json(&self) -> Value {

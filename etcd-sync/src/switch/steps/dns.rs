@@ -9,7 +9,7 @@ use etcd_sync_dns::flags::DnsChange;
 use etcd_sync_dns::plan::{list, without_synthesized};
 use etcd_sync_dns::{Dns, DnsError, Switched};
 use etcd_sync_model::journal::redact::redacted_command;
-use etcd_sync_model::journal::{Action, Details, SkipReason, StepOutcome};
+use etcd_sync_model::journal::{Action, Details, SkipReason, Step, StepOutcome};
 use serde_json::json;
 use tracing::info;
 
@@ -30,35 +30,24 @@ const COREDNS_RESTART_INTERVAL: Duration = Duration::from_secs(10);
 /// How long CoreDNS may take to be ready again.
 const COREDNS_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The action of the step `dns-switch`.
-pub fn plan_switch(context: &Context<'_>) -> Result<Action, SkipReason> {
-    let (domain, addresses) = target(context)?;
-    Ok(match &context.procedure.dns.change {
-        DnsChange::Update { server, .. } => Action::UpdateDns { domain, addresses, server: server.to_string() },
-        DnsChange::Command { command, .. } => {
+/// The action of [`Step::DnsSwitch`], [`Step::DnsVerify`] or [`Step::DnsInside`].
+pub fn plan(context: &Context<'_>, step: Step) -> Result<Action, SkipReason> {
+    let target = context.dns.as_ref().map_err(SkipReason::clone)?.target();
+    let domain = target.name.clone();
+    let addresses = target.addresses.iter().map(ToString::to_string).collect();
+    Ok(match (step, &context.procedure.dns.change) {
+        (Step::DnsVerify, _) => Action::VerifyDns { addresses },
+        (Step::DnsInside, _) => Action::ResolveInPod { domain, pod: lookup_inputs(context)?.2.to_string() },
+        (_, DnsChange::Update { server, .. }) => Action::UpdateDns { domain, addresses, server: server.to_string() },
+        (_, DnsChange::Command { command, .. }) => {
             Action::SwitchDns { domain, addresses, command: Some(redacted_command(command)) }
         }
-        DnsChange::Manual => Action::SwitchDns { domain, addresses, command: None },
+        (_, DnsChange::Manual) => Action::SwitchDns { domain, addresses, command: None },
     })
 }
 
-/// The action of the step `dns-verify`.
-pub fn plan_verify(context: &Context<'_>) -> Result<Action, SkipReason> {
-    target(context).map(|(_, addresses)| Action::VerifyDns { addresses })
-}
-
-/// The action of the step `dns-inside`.
-pub fn plan_inside(context: &Context<'_>) -> Result<Action, SkipReason> {
-    let (dns, _, pod) = lookup_inputs(context)?;
-    Ok(Action::ResolveInPod { domain: dns.target().name.clone(), pod: pod.to_string() })
-}
-
 /// Points the domain at the target, unless it does already.
-pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<StepOutcome> {
-    let dns = match &context.dns {
-        Ok(dns) => dns,
-        Err(reason) => return Ok(reason.clone().into()),
-    };
+pub async fn dns_switch(context: &Context<'_>, dns: &Dns, journal: &mut Journal) -> Result<StepOutcome> {
     let dns = dns.with_run(&journal.run().id);
     let target = dns.target();
     // Record the old addresses for `undo` and a switch back, unless an interrupted attempt has already changed them.
@@ -116,17 +105,13 @@ pub async fn dns_switch(context: &Context<'_>, journal: &mut Journal) -> Result<
 }
 
 /// Waits until all name servers and reachable resolvers return the new addresses.
-pub async fn dns_verify(context: &Context<'_>) -> Result<StepOutcome> {
-    let dns = match &context.dns {
-        Ok(dns) => dns,
-        Err(reason) => return Ok(reason.clone().into()),
-    };
+pub async fn dns_verify(dns: &Dns) -> StepOutcome {
     let progress = |answers: &[_]| {
         if !dns.points_at_target(answers) {
             info!("{}", dns.report(answers).summary_with_servers());
         }
     };
-    Ok(match dns.verify(&progress).await {
+    match dns.verify(&progress).await {
         Ok(answers) if dns.target().propagation(&answers) == etcd_sync_dns::plan::Propagation::Complete => {
             StepOutcome::done(Details::DnsChecked { complete: true }, dns.report(&answers).summary_with_servers())
         }
@@ -135,7 +120,7 @@ pub async fn dns_verify(context: &Context<'_>) -> Result<StepOutcome> {
             StepOutcome::warned(details, dns.report(&answers).summary_with_servers())
         }
         Err(stale) => StepOutcome::failed(Details::DnsChecked { complete: false }, stale.to_string()),
-    })
+    }
 }
 
 /// Waits until a pod resolves the new addresses.
@@ -220,12 +205,6 @@ async fn explain_missing_drill_name(dns: &Dns, cluster: &Cluster, pod: &PodRef) 
         );
         StepOutcome::warned(Details::NotResolvedInPod { coredns_restarts: 0 }, message)
     })
-}
-
-/// The domain and its new addresses.
-fn target(context: &Context<'_>) -> Result<(String, Vec<String>), SkipReason> {
-    let target = context.dns.as_ref().map_err(SkipReason::clone)?.target();
-    Ok((target.name.clone(), target.addresses.iter().map(ToString::to_string).collect()))
 }
 
 fn lookup_inputs<'a>(context: &'a Context<'_>) -> Result<(&'a Dns, &'a Cluster, &'a PodRef), SkipReason> {

@@ -72,9 +72,7 @@ pub fn plan(context: &Context<'_>, command: Command, flags: Option<&SwitchoverFl
             Step::Promote => Ok(Action::Promote { endpoints: context.config.standby.endpoints().to_vec() }),
             Step::Activate => Ok(Action::Activate),
             Step::ClientPort => Ok(Action::CheckClientPort),
-            Step::DnsSwitch => dns::plan_switch(context),
-            Step::DnsVerify => dns::plan_verify(context),
-            Step::DnsInside => dns::plan_inside(context),
+            Step::DnsSwitch | Step::DnsVerify | Step::DnsInside => dns::plan(context, step),
             Step::Start if context.scope.has_kubernetes() => Ok(Action::Start),
             Step::Start => Err(SkipReason::NoKubernetes),
             Step::Repair | Step::StopReplication | Step::SaveNewer | Step::Rewind | standby_steps!() => return None,
@@ -164,8 +162,11 @@ impl SwitchKind<'_> {
             (Step::Promote, Failover { scanner }) => promote::promote_for_failover(context, scanner, journal).await?,
             (Step::Activate, _) => activate::activate(context).await?,
             (Step::ClientPort, _) => port::client_port(context).await,
-            (Step::DnsSwitch, _) => dns::dns_switch(context, journal).await?,
-            (Step::DnsVerify, _) => dns::dns_verify(context).await?,
+            (Step::DnsSwitch | Step::DnsVerify, _) => match &context.dns {
+                Ok(dns) if step == Step::DnsSwitch => dns::dns_switch(context, dns, journal).await?,
+                Ok(dns) => dns::dns_verify(dns).await,
+                Err(reason) => reason.clone().into(),
+            },
             // This is the first step that needs an API server. The check runs even if the lookup is skipped.
             (Step::DnsInside, _) => match Box::pin(serving::missing_api_server(context)).await? {
                 Some(outcome) => outcome,

@@ -10,7 +10,7 @@ use futures_util::future::{FutureExt, LocalBoxFuture};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::output::{Confirmation, palette, show};
+use crate::output::{palette, show};
 use crate::switch::Context;
 use crate::switch::plan::urgent_tasks_text;
 use crate::switch::start::flags::StartArgs;
@@ -124,5 +124,5 @@ fn accepts_missing_webhooks(context: &Context<'_>, blocked: &Started) -> Result<
     }
     show(&blocked.causes_text());
     let prompt = "Type without to start the pods without these webhooks, or press Enter to stop: ";
-    Ok(confirm.ask(prompt, "without")? == Confirmation::Yes)
+    Ok(confirm.ask(prompt, "without")?.is_ok())
 }

@@ -19,9 +19,9 @@ use tracing::info;
 use super::leases::Leases;
 use super::volume_pods::SharedVolumes;
 use crate::kubernetes::volumes::plan::{still_listed_text, stop_instructions};
+use crate::output::instruct;
 use crate::output::site::Site;
 use crate::output::task::command_text;
-use crate::output::{Confirmation, instruct};
 use crate::switch::Context;
 use crate::switch::flags::WriterFlags;
 use crate::switch::idle::{IDLE_TIME, Stop, await_idle};
@@ -54,7 +54,7 @@ pub async fn stop_writers(
             // The command stops the API servers without a prompt.
             let prompt = "Type stopped when you have done that, or if your command does it: ";
             if command.is_some()
-                && let Confirmation::No(reason) = confirm.ask(prompt, "stopped")?
+                && let Err(reason) = confirm.ask(prompt, "stopped")?
             {
                 return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
             }
@@ -97,7 +97,7 @@ pub async fn stop_writers(
             };
             instruct(&text);
             let prompt = "Type stopped when you have done that: ";
-            if let Confirmation::No(reason) = confirm.ask(prompt, "stopped")? {
+            if let Err(reason) = confirm.ask(prompt, "stopped")? {
                 return Ok(StepOutcome::failed(Details::NotConfirmed, reason.to_string()));
             }
         }
@@ -188,12 +188,13 @@ async fn clear(context: &Context<'_>, writers: RunningWriters, journal: &mut Jou
         Clearance::Ask => {
             instruct(&match &writers {
                 RunningWriters::Pods(pods) => still_listed_text(pods, &site),
-                RunningWriters::Locks { keys, .. } => {
+                RunningWriters::Locks(locks) => {
+                    let keys = &locks.keys;
                     indented(&format!("WARNING: applications may still hold the leases of these keys: {keys}."))
                 }
             });
             let prompt = "Type confirmed if they are stopped, or press Enter to cancel: ";
-            if let Confirmation::No(reason) = procedure.confirm.ask(prompt, "confirmed")? {
+            if let Err(reason) = procedure.confirm.ask(prompt, "confirmed")? {
                 let message = format!("writers may still run: {reason}");
                 return Ok(Some(StepOutcome::failed(Details::NotConfirmed, message)));
             }
@@ -207,7 +208,7 @@ async fn clear(context: &Context<'_>, writers: RunningWriters, journal: &mut Jou
         // An earlier attempt at the promotion may have deleted the Pods, but not stopped their containers.
         RunningWriters::Pods(pods) if pods.is_empty() && run.last(Step::Promote).is_some() => {}
         RunningWriters::Pods(pods) => run.unstopped_pods = pods.truncated(),
-        RunningWriters::Locks { keys, .. } => run.leased_keys = if is_confirmed { Default::default() } else { keys },
+        RunningWriters::Locks(locks) => run.leased_keys = if is_confirmed { Default::default() } else { locks.keys },
     }
     if run != *journal.run() {
         journal.update(|stored| *stored = run).await?;

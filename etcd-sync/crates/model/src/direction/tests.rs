@@ -4,13 +4,14 @@ use etcd_sync_core::link::state::Phase;
 
 use super::Direction::{Configured, Reversed};
 use super::*;
+use crate::journal::Command;
 use crate::observation::tests::cluster;
 use crate::read_error::ReadError;
-use crate::situation::{OpenRun, RunCommand};
+use crate::situation::OpenRun;
 
 const DOWN: Result<ObservedCluster, ReadError> = Err(ReadError::Skipped("down"));
-const REJOIN: Option<OpenRun> = Some(OpenRun { command: RunCommand::Rejoin, is_executing: false });
-const FAILOVER: Option<OpenRun> = Some(OpenRun { command: RunCommand::Failover, is_executing: false });
+const REJOIN: Option<OpenRun> = Some(OpenRun { command: Some(Command::Rejoin), is_executing: false });
+const FAILOVER: Option<OpenRun> = Some(OpenRun { command: Some(Command::Failover), is_executing: false });
 
 fn standby(id: &str, of: &str) -> ObservedCluster {
     cluster(id, "standby").copied(of, 10)

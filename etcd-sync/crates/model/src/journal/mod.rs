@@ -14,6 +14,6 @@ mod volume_pods;
 pub use self::outcome::{Details, LateWrites, Place, StartSummary, StepOutcome, StepStatus};
 pub use self::plan::{Action, PlannedStep, Replanned, RewindTarget, SkipReason};
 pub use self::position::Loss;
-pub use self::run::{AcceptedRisks, Attempt, OutagePeriod, Run, State, StepRecord};
+pub use self::run::{AcceptedRisks, Attempt, Run, State, StepRecord};
 pub use self::step::{Command, REWIND_STEPS, Step};
 pub use self::volume_pods::{Pod, PodOwner, VolumePods};

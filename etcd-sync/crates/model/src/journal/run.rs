@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::ops::Range;
 
 use bytes::Bytes;
 use common_text::UnixMs;
@@ -137,16 +138,6 @@ named_enum! {
         /// `etcd-sync undo` or `etcd-sync discard` reversed the run's promotion.
         Undone = "undone",
     }
-}
-
-/// The period in which users could not write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct OutagePeriod {
-    /// The start of the step `stop-writers`, or else of the command.
-    pub from_ms: UnixMs,
-    /// The time at which the domain was verified and the workloads were ready.
-    pub until_ms: UnixMs,
 }
 
 impl StepRecord {
@@ -393,8 +384,9 @@ impl Run {
         }
     }
 
-    /// The period in which users were not served. `None` until the domain is verified, and the workloads are ready.
-    pub fn outage_period(&self) -> Option<OutagePeriod> {
+    /// The period in which users were not served, from the start of the step `stop-writers` or else of the command. `None`
+    /// until the domain is verified, and the workloads are ready.
+    pub fn outage_period(&self) -> Option<Range<UnixMs>> {
         // An attempt that failed to stop the writers caused no outage, so it is skipped.
         let stopped = self.steps.iter().find(|record| {
             record.step == Step::StopWriters && record.outcome.as_ref().is_some_and(StepOutcome::is_finished)
@@ -413,6 +405,6 @@ impl Run {
             Some(start) => start.ready_ms?.max(served_ms.unwrap_or(from_ms)),
             None => served_ms?,
         };
-        Some(OutagePeriod { from_ms, until_ms: until_ms.max(from_ms) })
+        Some(from_ms..until_ms.max(from_ms))
     }
 }

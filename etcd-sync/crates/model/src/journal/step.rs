@@ -1,7 +1,7 @@
 //! The commands and their steps.
 
 use etcd_sync_core::named_enum;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 named_enum! {
     /// A command whose runs are journaled.
@@ -20,61 +20,62 @@ named_enum! {
     }
 }
 
-/// One step of a run. Every step is idempotent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Step {
-    Preflight,
-    /// Restores the keys that other clients deleted on the standby. A failover has it only if there are any.
-    Repair,
-    /// Restarts Elasticsearch while the primary still serves.
-    RestartFirst,
-    MarkPrimaryDemoted,
-    /// Waits until the cluster receives no more writes.
-    StopWriters,
-    /// Waits until the standby has caught up.
-    Drain,
-    Compare,
-    /// Blocks the link's synchronizers, before a rewind.
-    StopReplication,
-    /// Saves the values that the rewind removes.
-    SaveNewer,
-    /// Returns the standby to an earlier revision of the primary.
-    Rewind,
-    /// The standby's role becomes primary.
-    Promote,
-    /// Activates the waiting objects, such as volumes and unbound claims.
-    Activate,
-    /// Checks whether the old primary's etcd can still be reached.
-    ClientPort,
-    /// Points the domain at the new primary.
-    DnsSwitch,
-    /// Waits until all name servers return the new addresses.
-    DnsVerify,
-    /// Waits until pods inside the cluster resolve the new addresses.
-    DnsInside,
-    /// Restarts the services that cache old state.
-    RestartServices,
-    /// Starts the backends of the webhooks and then all other pods, and waits until the workloads are ready.
-    Start,
-    /// Finds the writes that only the old primary has.
-    FindDivergence,
-    /// Saves the values that will be deleted or replaced to a file.
-    Save,
-    /// The old primary's role becomes standby.
-    TakeRole,
-    /// Makes the volumes and deferred objects of a discarded cluster wait again.
-    ReturnToWaiting,
-    /// Clears the demotion mark of the cluster that stays the primary.
-    ClearDemotion,
-    /// Copies the differences from the primary.
-    Converge,
-    /// Compares all keys and values after the copy.
-    Prove,
-    /// Points the domain back at the old primary.
-    RestoreDns,
-    /// Restores the guards of a standby, and waits until its programs have stopped.
-    RestoreHolds,
+named_enum! {
+    /// One step of a run. Every step is idempotent. The names appear in reports and in JSON.
+    #[derive(Deserialize)]
+    Step::name {
+        Preflight = "preflight",
+        /// Restores the keys that other clients deleted on the standby. A failover has it only if there are any.
+        Repair = "repair",
+        /// Restarts Elasticsearch while the primary still serves.
+        RestartFirst = "restart-first",
+        MarkPrimaryDemoted = "mark-primary-demoted",
+        /// Waits until the cluster receives no more writes.
+        StopWriters = "stop-writers",
+        /// Waits until the standby has caught up.
+        Drain = "drain",
+        Compare = "compare",
+        /// Blocks the link's synchronizers, before a rewind.
+        StopReplication = "stop-replication",
+        /// Saves the values that the rewind removes.
+        SaveNewer = "save-newer",
+        /// Returns the standby to an earlier revision of the primary.
+        Rewind = "rewind",
+        /// The standby's role becomes primary.
+        Promote = "promote",
+        /// Activates the waiting objects, such as volumes and unbound claims.
+        Activate = "activate",
+        /// Checks whether the old primary's etcd can still be reached.
+        ClientPort = "client-port",
+        /// Points the domain at the new primary.
+        DnsSwitch = "dns-switch",
+        /// Waits until all name servers return the new addresses.
+        DnsVerify = "dns-verify",
+        /// Waits until pods inside the cluster resolve the new addresses.
+        DnsInside = "dns-inside",
+        /// Restarts the services that cache old state.
+        RestartServices = "restart-services",
+        /// Starts the backends of the webhooks and then all other pods, and waits until the workloads are ready.
+        Start = "start",
+        /// Finds the writes that only the old primary has.
+        FindDivergence = "find-divergence",
+        /// Saves the values that will be deleted or replaced to a file.
+        Save = "save",
+        /// The old primary's role becomes standby.
+        TakeRole = "take-role",
+        /// Makes the volumes and deferred objects of a discarded cluster wait again.
+        ReturnToWaiting = "return-to-waiting",
+        /// Clears the demotion mark of the cluster that stays the primary.
+        ClearDemotion = "clear-demotion",
+        /// Copies the differences from the primary.
+        Converge = "converge",
+        /// Compares all keys and values after the copy.
+        Prove = "prove",
+        /// Points the domain back at the old primary.
+        RestoreDns = "restore-dns",
+        /// Restores the guards of a standby, and waits until its programs have stopped.
+        RestoreHolds = "restore-holds",
+    }
 }
 
 /// A pattern for the steps that only the commands have which make a standby. Unlike `_`, it does not hide a new step of a
@@ -144,58 +145,20 @@ impl Command {
     }
 }
 
-/// Whether a later attempt repeats a finished step, because its result can become stale.
-enum Repeat {
-    Never,
-    UntilRoleChange,
-    Until(Step),
-}
-
 impl Step {
-    /// The name in reports and in JSON.
-    pub fn name(self) -> &'static str {
-        self.definition().0
-    }
-
-    /// The later step that relies on the result of `self`. Every attempt repeats `self` until the returned step is
-    /// finished.
+    /// The later step that relies on the result of `self`, which can become stale. Every attempt repeats `self` until the
+    /// returned step is finished.
     pub fn prepares(self, command: Command) -> Option<Step> {
-        match self.definition().1 {
-            Repeat::Never => None,
-            Repeat::UntilRoleChange => Some(command.role_change_step()),
-            Repeat::Until(step) => Some(step),
-        }
-    }
-
-    fn definition(self) -> (&'static str, Repeat) {
+        use Step::*;
         match self {
-            Step::Preflight => ("preflight", Repeat::UntilRoleChange),
-            Step::Repair => ("repair", Repeat::UntilRoleChange),
-            Step::RestartFirst => ("restart-first", Repeat::Never),
-            Step::MarkPrimaryDemoted => ("mark-primary-demoted", Repeat::Never),
-            Step::StopWriters => ("stop-writers", Repeat::UntilRoleChange),
-            Step::Drain => ("drain", Repeat::UntilRoleChange),
-            Step::Compare => ("compare", Repeat::UntilRoleChange),
-            Step::StopReplication => ("stop-replication", Repeat::Never),
-            Step::SaveNewer => ("save-newer", Repeat::Never),
-            Step::Rewind => ("rewind", Repeat::UntilRoleChange),
-            Step::Promote => ("promote", Repeat::Never),
-            Step::Activate => ("activate", Repeat::Never),
-            Step::ClientPort => ("client-port", Repeat::Never),
-            Step::DnsSwitch => ("dns-switch", Repeat::Never),
-            Step::DnsVerify => ("dns-verify", Repeat::Never),
-            Step::DnsInside => ("dns-inside", Repeat::Never),
-            Step::RestartServices => ("restart-services", Repeat::Never),
-            Step::Start => ("start", Repeat::Never),
-            Step::FindDivergence => ("find-divergence", Repeat::UntilRoleChange),
-            Step::Save => ("save", Repeat::UntilRoleChange),
-            Step::TakeRole => ("take-role", Repeat::Never),
-            Step::ReturnToWaiting => ("return-to-waiting", Repeat::UntilRoleChange),
-            Step::ClearDemotion => ("clear-demotion", Repeat::Never),
-            Step::Converge => ("converge", Repeat::Until(Step::Prove)),
-            Step::Prove => ("prove", Repeat::Never),
-            Step::RestoreDns => ("restore-dns", Repeat::Until(Step::RestoreHolds)),
-            Step::RestoreHolds => ("restore-holds", Repeat::Never),
+            Preflight | Repair | StopWriters | Drain | Compare | Rewind | FindDivergence | Save | ReturnToWaiting => {
+                Some(command.role_change_step())
+            }
+            Converge => Some(Prove),
+            RestoreDns => Some(RestoreHolds),
+            RestartFirst | MarkPrimaryDemoted | StopReplication | SaveNewer | Promote | Activate | ClientPort => None,
+            DnsSwitch | DnsVerify | DnsInside | RestartServices | Start => None,
+            TakeRole | ClearDemotion | Prove | RestoreHolds => None,
         }
     }
 }

@@ -6,7 +6,8 @@ use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::state::{BadRecord, Checkpoint};
 use etcd_sync_core::revision::StandbyRevision;
 
-use crate::situation::{OpenRun, RunCommand};
+use crate::journal::Command;
+use crate::situation::OpenRun;
 use crate::snapshot::ClusterSnapshot;
 use crate::status::Head;
 
@@ -45,7 +46,7 @@ impl ObservedCluster {
 
     /// Whether the unfinished run is a `rejoin` or `discard`, which have an embedded synchronizer.
     pub fn is_rejoining(&self) -> bool {
-        self.open_run.is_some_and(|run| matches!(run.command, RunCommand::Rejoin | RunCommand::Discard))
+        self.open_run.is_some_and(|run| matches!(run.command, Some(Command::Rejoin | Command::Discard)))
     }
 
     /// Whether the checkpoint names `other`. It survives a promotion.

@@ -112,10 +112,6 @@ impl RoleChange {
         self
     }
 
-    pub fn keys(&self) -> &StateKeys {
-        &self.keys
-    }
-
     /// The puts and deletions whose results prove that this change was applied.
     pub fn marks(&self) -> &[Op] {
         &self.marks

@@ -5,8 +5,9 @@ use etcd_sync_core::link::side::{Side, Sides};
 use etcd_sync_core::link::state::Phase;
 
 use super::action::{Action, Choice, Premise, Step, Switched, Task};
-use super::state::{ClusterRole, ClusterState, DirectWrites, LastCheck, OpenRun, PairState, Pause, RunCommand, Source};
+use super::state::{ClusterRole, ClusterState, DirectWrites, LastCheck, OpenRun, PairState, Pause, Source};
 use super::{Advice, Situation};
+use crate::journal::Command;
 
 /// Classifies the state of a pair, and lists the operator's options.
 pub fn advise(state: &PairState) -> Advice {
@@ -31,11 +32,11 @@ fn classify(state: &PairState) -> Advice {
     };
     let views = || [Side::Standby, Side::Primary].into_iter().filter_map(view);
     let has_overridden_run = |view: &View<'_>| {
-        let switchover = OpenRun { command: RunCommand::Switchover, is_executing: false };
+        let switchover = OpenRun { command: Some(Command::Switchover), is_executing: false };
         view.cluster.is_overridden && view.cluster.open_run == Some(switchover)
     };
     if let Some(view) = views().find(has_overridden_run) {
-        return only(Situation::UnfinishedRun(RunCommand::Switchover), [Action::Abandon.on(view.side)]);
+        return only(Situation::UnfinishedRun(Some(Command::Switchover)), [Action::Abandon.on(view.side)]);
     }
     if let Some(standby) = views().find(|view| view.cluster.role == ClusterRole::Standby) {
         return standby.as_standby();
@@ -322,10 +323,10 @@ impl View<'_> {
         let resume = resume(run, side);
         match (run.command, self.peer) {
             _ if run.is_executing => only(situation, [resume]),
-            (RunCommand::Unknown, _) | (RunCommand::Rejoin | RunCommand::Discard | RunCommand::Undo, Some(_)) => {
+            (None, _) | (Some(Command::Rejoin | Command::Discard | Command::Undo), Some(_)) => {
                 only(situation, [resume])
             }
-            (RunCommand::Failover, _) | (RunCommand::Switchover, Some(_)) => {
+            (Some(Command::Failover), _) | (Some(Command::Switchover), Some(_)) => {
                 several(situation, vec![choice(Premise::Finish, [resume]), choice(Premise::Cancel, [abandon])])
             }
             (_, None) => {
@@ -344,15 +345,15 @@ impl View<'_> {
         let other = self.side.other();
         let situation = Situation::UnfinishedRun(run.command);
         let resume = resume(run, side);
-        if run.is_executing || run.command == RunCommand::Unknown {
+        if run.is_executing || run.command.is_none() {
             return only(situation, [resume]);
         }
         let can_undo = matches!(self.cluster.role, ClusterRole::Primary(Some(promoted)) if promoted.can_undo);
-        if run.command == RunCommand::Undo && !(can_undo && self.peer.is_some()) {
+        if run.command == Some(Command::Undo) && !(can_undo && self.peer.is_some()) {
             return only(situation, [Action::Abandon.on(side)]);
         }
         let (finish, cancel) = match run.command {
-            RunCommand::Switchover | RunCommand::Failover => (Premise::Finish, Premise::UsersOn(other)),
+            Some(Command::Switchover | Command::Failover) => (Premise::Finish, Premise::UsersOn(other)),
             _ => (Premise::UsersOn(other), Premise::UsersOn(side)),
         };
         several(situation, vec![choice(finish, [resume]), choice(cancel, [Action::Abandon.on(side)])])
@@ -400,12 +401,12 @@ impl View<'_> {
 fn resume(run: OpenRun, side: Side) -> Step {
     match run.command {
         _ if run.is_executing => Task::Wait.on(side),
-        RunCommand::Switchover => Action::ResumeSwitchover.on(side),
-        RunCommand::Failover => Action::ResumeFailover.on(side),
-        RunCommand::Rejoin => Action::Rejoin(Switched::ByPromotion).on(side),
-        RunCommand::Discard => Action::Discard.on(side),
-        RunCommand::Undo => Action::Undo.on(side),
-        RunCommand::Unknown => Task::UseNewerRelease.on(side),
+        Some(Command::Switchover) => Action::ResumeSwitchover.on(side),
+        Some(Command::Failover) => Action::ResumeFailover.on(side),
+        Some(Command::Rejoin) => Action::Rejoin(Switched::ByPromotion).on(side),
+        Some(Command::Discard) => Action::Discard.on(side),
+        Some(Command::Undo) => Action::Undo.on(side),
+        None => Task::UseNewerRelease.on(side),
     }
 }
 

@@ -16,14 +16,16 @@ mod wording;
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::{Side, Sides};
 
+use crate::journal::Command;
+
 pub use self::action::{Action, Choice, Premise, Step, Switched, Task};
 pub use self::decide::advise;
 pub use self::defect::Defect;
 pub use self::installation::Installation;
 pub use self::report::{AdviceReport, not_protected};
 pub use self::state::{
-    ClusterRole, ClusterState, DirectWrites, LastCheck, Obstacle, OpenRun, PairState, Pause, Promoted, RunCommand,
-    Source, is_receiving,
+    ClusterRole, ClusterState, DirectWrites, LastCheck, Obstacle, OpenRun, PairState, Pause, Promoted, Source,
+    is_receiving,
 };
 
 /// A situation and the options for resolving it.
@@ -91,7 +93,7 @@ pub enum Situation {
     /// A switchover demoted the other cluster, and this one does not answer.
     NewPrimaryDown(Side),
     /// A journaled command is running or was interrupted.
-    UnfinishedRun(RunCommand),
+    UnfinishedRun(Option<Command>),
     /// This cluster was promoted, and the other one does not answer.
     Promoted(Side),
     /// This cluster was promoted, and the other one has not become its standby.

@@ -7,6 +7,7 @@ use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::revision::PrimaryRevision;
 
 use super::defect::Defect;
+use crate::journal::Command;
 
 /// The maximum age of a contact that counts as current. A leader records one every few seconds.
 const CONTACT_AGE_MAX_MS: u64 = 30_000;
@@ -106,21 +107,10 @@ pub enum Obstacle {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenRun {
-    pub command: RunCommand,
+    /// `None` if the run's journal entry is missing, or a newer release wrote it.
+    pub command: Option<Command>,
     /// Whether a process is executing the run now.
     pub is_executing: bool,
-}
-
-/// The command of an unfinished run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RunCommand {
-    Switchover,
-    Failover,
-    Rejoin,
-    Discard,
-    Undo,
-    /// The run's journal entry is missing, or a newer release wrote it.
-    Unknown,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

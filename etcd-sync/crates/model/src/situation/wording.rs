@@ -7,8 +7,9 @@ use etcd_sync_core::link::side::{Side, Sides};
 
 use super::action::{Action, Premise, Step, Switched, Task};
 use super::installation::Installation;
-use super::state::{DirectWrites, LastCheck, RunCommand};
+use super::state::{DirectWrites, LastCheck};
 use super::{Advice, Situation};
+use crate::journal::Command;
 
 impl Situation {
     /// A short remedy for a failed check that this situation causes. `None` if it causes none.
@@ -313,13 +314,13 @@ fn cause(topic: Topic) -> &'static str {
     }
 }
 
-fn run_name(command: RunCommand) -> &'static str {
+fn run_name(command: Option<Command>) -> &'static str {
     match command {
-        RunCommand::Switchover => "A switchover",
-        RunCommand::Failover => "A failover",
-        RunCommand::Rejoin => "A rejoin",
-        RunCommand::Discard => "The discarding of a promotion",
-        RunCommand::Undo => "An undo",
-        RunCommand::Unknown => "A run whose journal entry cannot be read",
+        Some(Command::Switchover) => "A switchover",
+        Some(Command::Failover) => "A failover",
+        Some(Command::Rejoin) => "A rejoin",
+        Some(Command::Discard) => "The discarding of a promotion",
+        Some(Command::Undo) => "An undo",
+        None => "A run whose journal entry cannot be read",
     }
 }

@@ -69,7 +69,7 @@ pub async fn changes_in_ranges(
 ) -> Result<(), ChangesError> {
     let head = etcd.identity().await?.revision;
     if history_size::is_short(etcd, head - revision, None).await {
-        watch_in_time(etcd, scope, ranges, revision, head, each).await
+        watch(etcd, scope, ranges, revision, head, each).await
     } else {
         Ok(Box::pin(compare(etcd, scope, revision, head, each)).await?)
     }
@@ -84,7 +84,7 @@ pub async fn recent_changes(
     revision: Revision,
     each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
 ) -> Result<(), ChangesError> {
-    watch_in_time(etcd, scope, ranges, revision, etcd.identity().await?.revision, each).await
+    watch(etcd, scope, ranges, revision, etcd.identity().await?.revision, each).await
 }
 
 /// Drops the events of keys that have a lease, and had one before. An event stays if its past is compacted.
@@ -114,23 +114,6 @@ pub async fn without_leased(etcd: &Etcd, events: Vec<Event>) -> Result<Vec<Event
     Ok(kept)
 }
 
-async fn watch_in_time(
-    etcd: &Etcd,
-    scope: &Scope,
-    ranges: &[KeyRange],
-    after: Revision,
-    head: Revision,
-    each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
-) -> Result<(), ChangesError> {
-    if head <= after {
-        return Ok(());
-    }
-    match tokio::time::timeout(TIMEOUT, watch(etcd, scope, ranges, after, head, each)).await {
-        Ok(watched) => Ok(watched?),
-        Err(_) => Err(ChangesError::Timeout(etcd.labels().cluster)),
-    }
-}
-
 async fn watch(
     etcd: &Etcd,
     scope: &Scope,
@@ -138,26 +121,32 @@ async fn watch(
     after: Revision,
     head: Revision,
     mut each: impl FnMut(KeyChange<'_>) -> ControlFlow<()>,
-) -> Result<(), WatchError> {
-    let mut watch = etcd.watch_ranges(ranges, after + 1).await?;
-    loop {
-        let (mut events, is_complete) = match watch.next().await? {
-            WatchMessage::Progress { revision } if revision >= head => return Ok(()),
-            WatchMessage::Progress { .. } => continue,
-            WatchMessage::Events { events, complete, .. } => (events, complete),
-        };
-        let is_last = is_complete && events.last().is_some_and(|event| event.revision() >= head);
-        events.retain(|event| scope.in_scope(event.key()));
-        for event in without_leased(etcd, events).await? {
-            let is_deletion = matches!(event, Event::Delete { .. });
-            if each(KeyChange { key: event.key(), is_deletion, revision: event.revision() }).is_break() {
+) -> Result<(), ChangesError> {
+    if head <= after {
+        return Ok(());
+    }
+    let follow = async {
+        let mut watch = etcd.watch_ranges(ranges, after + 1).await?;
+        loop {
+            let (mut events, is_complete) = match watch.next().await? {
+                WatchMessage::Progress { revision } if revision >= head => return Ok::<_, WatchError>(()),
+                WatchMessage::Progress { .. } => continue,
+                WatchMessage::Events { events, complete, .. } => (events, complete),
+            };
+            let is_last = is_complete && events.last().is_some_and(|event| event.revision() >= head);
+            events.retain(|event| scope.in_scope(event.key()));
+            for event in without_leased(etcd, events).await? {
+                let is_deletion = matches!(event, Event::Delete { .. });
+                if each(KeyChange { key: event.key(), is_deletion, revision: event.revision() }).is_break() {
+                    return Ok(());
+                }
+            }
+            if is_last {
                 return Ok(());
             }
         }
-        if is_last {
-            return Ok(());
-        }
-    }
+    };
+    Ok(tokio::time::timeout(TIMEOUT, follow).await.map_err(|_| ChangesError::Timeout(etcd.labels().cluster))??)
 }
 
 async fn compare(

@@ -126,11 +126,8 @@ fn next_start_key(whole: &KeyRange, last: &[u8], scope: &Scope, wanted: SampleTa
 
 /// Splits the prefix by the next byte, for concurrent reads.
 fn parts(prefix: &str) -> Vec<KeyRange> {
-    let prefix_range = KeyRange::prefix(prefix.as_bytes());
-    let cuts = (b'b'..=b'z').map(|byte| Bytes::from([prefix.as_bytes(), &[byte]].concat()));
-    let starts = std::iter::once(prefix_range.start.clone()).chain(cuts.clone());
-    let ends = cuts.chain(std::iter::once(prefix_range.end.clone()));
-    starts.zip(ends).map(|(start, end)| KeyRange { start, end }).collect()
+    let cuts = Vec::from_iter((b'b'..=b'z').map(|byte| Bytes::from([prefix.as_bytes(), &[byte]].concat())));
+    KeyRange::prefix(prefix.as_bytes()).cut(&cuts)
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use tracing::warn;
 
 use self::activity::WriteCountCache;
-use self::brake::BrakeMomentCache;
+use self::brake::BrakeMoment;
 use self::pods::UnwantedPodsCache;
 use crate::cluster::api_servers::{self, GRACE_SECONDS};
 use crate::damage::History;
@@ -41,7 +41,7 @@ pub struct Observer {
     /// `--follow-roles` has swapped the sides.
     is_swapped: bool,
     write_counts: WriteCountCache,
-    brake_moment: BrakeMomentCache,
+    brake_moment: Option<BrakeMoment>,
     unwanted_pods: UnwantedPodsCache,
     /// The primary as it was last read, if it was demoted in favour of another cluster.
     demoted_primary: Option<ClusterState>,
@@ -89,7 +89,7 @@ impl Observer {
             installation,
             is_swapped: config.is_reversed_by_roles(),
             write_counts: WriteCountCache::default(),
-            brake_moment: BrakeMomentCache::default(),
+            brake_moment: None,
             unwanted_pods: UnwantedPodsCache::default(),
             demoted_primary: None,
         }
@@ -134,14 +134,7 @@ impl Observer {
                 let found = read_within(RECORD_TIMEOUT, Box::pin(self.defect(side, record))).await;
                 outcome = found.map(|found| cluster.defect = cluster.defect.into_iter().chain(found).min());
             } else if advice.situation == Situation::ApprovalPending(Topic::Brake) && advice.standby == Some(side) {
-                let read = self.brake_moment.read(
-                    self.pair.etcd(side),
-                    &self.pair.keys,
-                    record,
-                    &self.scope,
-                    self.encryption_config.as_deref(),
-                );
-                match Box::pin(read).await {
+                match Box::pin(self.before_deletions(side, record)).await {
                     Ok(revision) => cluster.before_deletions = revision,
                     Err(error) => warn!(%error, "the undo log cannot be read, so the advice lacks `failover --to`"),
                 }

@@ -499,7 +499,7 @@ fn recovery_time_excludes_failed_attempts_to_stop_writers() {
     finish_until(&mut run, Some(Step::DnsVerify));
     run.begin(Step::DnsVerify, UnixMs(104_000));
     run.end(done(), UnixMs(105_000));
-    assert_eq!(run.outage_period().map(|recovery| recovery.from_ms), Some(UnixMs(100_000)));
+    assert_eq!(run.outage_period().map(|recovery| recovery.start), Some(UnixMs(100_000)));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use etcd_sync_core::link::state::Phase;
 
 use super::*;
+use crate::journal::Command;
 
 pub const STREAMING: Option<(Source, Phase)> = Some((Source::Peer, Phase::Streaming));
 
@@ -55,23 +56,23 @@ pub fn apply(state: &mut PairState, step: Step) {
 }
 
 fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>, require: impl Fn(bool)) {
-    let open = this.open_run.map(|run| run.command);
+    let open = this.open_run.and_then(|run| run.command);
     let is_standby = this.role == ClusterRole::Standby;
     let is_promoted = |cluster: &ClusterState| matches!(cluster.role, ClusterRole::Primary(Some(_)));
     match action {
         Action::Failover { despite_live_primary, during_resync, .. } => {
-            require(is_standby && open.is_none() && despite_live_primary == peer.is_some());
+            require(is_standby && this.open_run.is_none() && despite_live_primary == peer.is_some());
             let phase = if during_resync { Phase::Resync } else { Phase::Streaming };
             require(this.checkpoint.is_some_and(|(_, found)| found == phase));
             *this = ClusterState { checkpoint: this.checkpoint, ..promoted(9, true) };
         }
         Action::FailoverTo(revision) => {
-            require(is_standby && open.is_none() && this.before_deletions == Some(revision));
+            require(is_standby && this.open_run.is_none() && this.before_deletions == Some(revision));
             *this = promoted(9, true);
         }
         Action::ResumeFailover | Action::ResumeSwitchover => {
             let is_failover = action == Action::ResumeFailover;
-            require(open == Some(if is_failover { RunCommand::Failover } else { RunCommand::Switchover }));
+            require(open == Some(if is_failover { Command::Failover } else { Command::Switchover }));
             require(is_failover || peer.is_some() || !is_standby);
             *this = promoted(9, true);
         }
@@ -80,7 +81,7 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
             let Some(peer) = peer else { return this.open_run = None };
             match switched {
                 Switched::ByPromotion | Switched::OverReplacedCluster => {
-                    require(is_promoted(peer) || open == Some(RunCommand::Rejoin))
+                    require(is_promoted(peer) || open == Some(Command::Rejoin))
                 }
                 Switched::ByReclaim => require(this.is_overridden || peer.is_overridden),
                 _ => require(peer.role == ClusterRole::Standby && !peer.has_synchronizer),
@@ -89,11 +90,11 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
             *peer = promoted(9, false);
         }
         Action::Undo if is_standby => {
-            require(open == Some(RunCommand::Undo));
+            require(open == Some(Command::Undo));
             this.open_run = None;
         }
         Action::Undo | Action::Discard => {
-            require(open == Some(RunCommand::Discard) || (is_promoted(this) && peer.is_some()));
+            require(open == Some(Command::Discard) || (is_promoted(this) && peer.is_some()));
             require(
                 action == Action::Discard
                     || matches!(this.role, ClusterRole::Primary(Some(Promoted { can_undo: true, .. }))),
@@ -114,7 +115,7 @@ fn run(action: Action, this: &mut ClusterState, peer: &mut Option<ClusterState>,
             require(matches!(this.pause, Some(Pause::Approval(_))) && peer.is_some());
             this.pause = None;
         }
-        Action::Abandon if open.is_some() => this.open_run = None,
+        Action::Abandon if this.open_run.is_some() => this.open_run = None,
         Action::Abandon => {
             require(peer.is_some_and(|peer| peer.role == ClusterRole::Demoted { is_abandoned: true }));
             *peer = Some(ClusterState::default());

@@ -6,17 +6,17 @@ use etcd_sync_core::link::state::Phase;
 use etcd_sync_core::revision::PrimaryRevision;
 
 use super::{
-    Advice, ClusterRole, ClusterState, DirectWrites, LastCheck, OpenRun, PairState, Pause, Promoted, RunCommand,
-    Source, advise,
+    Advice, ClusterRole, ClusterState, Command, DirectWrites, LastCheck, OpenRun, PairState, Pause, Promoted, Source,
+    advise,
 };
 
-const COMMANDS: [RunCommand; 6] = [
-    RunCommand::Switchover,
-    RunCommand::Failover,
-    RunCommand::Rejoin,
-    RunCommand::Discard,
-    RunCommand::Undo,
-    RunCommand::Unknown,
+const COMMANDS: [Option<Command>; 6] = [
+    Some(Command::Switchover),
+    Some(Command::Failover),
+    Some(Command::Rejoin),
+    Some(Command::Discard),
+    Some(Command::Undo),
+    None,
 ];
 
 /// Every state of one cluster with every state of its peer, in both orders. A peer varies only in the fields that
@@ -110,7 +110,7 @@ fn peers() -> Vec<Option<ClusterState>> {
     let mut all = vec![None];
     for role in roles() {
         for checkpoint in [None, Some((Source::Peer, Phase::Streaming)), Some((Source::Other, Phase::Streaming))] {
-            let runs = [None, Some(OpenRun { command: RunCommand::Rejoin, is_executing: true })];
+            let runs = [None, Some(OpenRun { command: Some(Command::Rejoin), is_executing: true })];
             all.extend(
                 runs.map(|open_run| Some(ClusterState { role, checkpoint, open_run, ..ClusterState::default() })),
             );
