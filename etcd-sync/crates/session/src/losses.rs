@@ -202,22 +202,29 @@ impl LossCounter<'_> {
     /// Saves an original value of the standby before a first sync replaces it. The limits are checked again, because
     /// clients may have written since the initial count.
     fn on_first_overwrite(&mut self, primary: &KeyValue, standby: &KeyValue) -> Result<(), Ended> {
-        let LossPolicy { ctx, standby: StandbyState { checkpoint, origins, .. }, .. } = self.policy;
-        let installed_at = || installed_at(&ctx.config.keyring, standby, primary, checkpoint.base, ctx.now.unix_ms);
-        let is_from_installer = |until| installed_at().is_some_and(|time| time <= until);
+        let LossPolicy { ctx, standby: StandbyState { checkpoint, origins, .. }, history } = self.policy;
         let LossTally { overwrites, saved, saves, .. } = &*self.tally;
         if !overwrites.is_original(&ctx.scope, checkpoint.base, &origins.own, standby)
             || saves.contains_key(&standby.key)
-            || self.policy.is_covered(&standby.key)
-            || checkpoint.installed_until.is_some_and(is_from_installer)
         {
             return Ok(());
         }
-        if !overwrites.allows(ctx.config.deletion_limits, *saved, ValueCount::of(standby, primary)) {
-            let replaced = saved.0 + 1;
-            return Err(Ended::Refused(SessionRefusal::Overwrites { replaced, keys: overwrites.keys.max(replaced) }));
-        }
-        self.tally.has_replaced_user_data |= installed_at().is_none();
+        let installed_at = || installed_at(&ctx.config.keyring, standby, primary, checkpoint.base, ctx.now.unix_ms);
+        let is_from_installer = |until| installed_at().is_some_and(|time| time <= until);
+        let value = ValueCount::of(standby, primary);
+        let is_user_data = match history.approval.as_ref().filter(|given| given.covers(&ctx.scope, &standby.key)) {
+            Some(approval) if !approval.is_edited_later(&ctx.config.keyring, standby) => return Ok(()),
+            Some(_) if value.can_be_saved(*saved) => true,
+            Some(_) => return Err(Ended::Refused(SessionRefusal::EditedAfterApproval)),
+            None if checkpoint.installed_until.is_some_and(is_from_installer) => return Ok(()),
+            None if overwrites.allows(ctx.config.deletion_limits, *saved, value) => installed_at().is_none(),
+            None => {
+                let replaced = saved.0 + 1;
+                let keys = overwrites.keys.max(replaced);
+                return Err(Ended::Refused(SessionRefusal::Overwrites { replaced, keys }));
+            }
+        };
+        self.tally.has_replaced_user_data |= is_user_data;
         self.save_with_write(standby)
     }
 

@@ -100,7 +100,10 @@ impl<'a> OverwriteCounter<'a> {
             evidence.add(self.keyring, standby, primary, self.now_ms);
         }
         let Some(primary) = primary.filter(|primary| self.replaces(primary, standby)) else { return };
-        if self.approval.as_ref().is_some_and(|approval| approval.covers(self.scope, &standby.key)) {
+        if let Some(approval) = self.approval.as_ref().filter(|approval| approval.covers(self.scope, &standby.key)) {
+            if approval.is_edited_later(self.keyring, standby) {
+                self.result.edited_after_approval += ValueCount::of(standby, primary);
+            }
             return;
         }
         let count = match installed_at(self.keyring, standby, primary, self.base, self.now_ms) {
@@ -124,7 +127,7 @@ impl<'a> OverwriteCounter<'a> {
 
     pub fn finish(self) -> Overwrites {
         let mut result = self.result;
-        result.is_only_installation &= result.replaced.keys == 0;
+        result.is_only_installation &= result.replaced.keys + result.edited_after_approval.keys == 0;
         match self.evidence.map(|evidence| evidence.evaluate()) {
             Some(Some((until, not_new))) => {
                 result.installed_until = not_new.is_none().then_some(until);

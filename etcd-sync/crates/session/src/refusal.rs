@@ -151,6 +151,11 @@ pub enum SessionRefusal {
         keys: u64,
     },
     #[error(
+        "since the approval, clients have written more values on this standby than it can save. Stop them, and check \
+         that the endpoints are not swapped. Then run `etcd-sync accept` again"
+    )]
+    EditedAfterApproval,
+    #[error(
         "an application is using this standby: it has or had keys with a live lease below {}. The first sync would replace \
          that application's other keys, and it may act on them, as Patroni does by promoting a standby cluster. Stopping \
          it is not enough: exclude its prefix, or move it elsewhere and delete its keys here. Also check that the \
@@ -238,9 +243,10 @@ impl SessionRefusal {
             SessionRefusal::EmptyPrimary => PauseReason::EmptyPrimary,
             SessionRefusal::Swapped => PauseReason::Swapped,
             SessionRefusal::Undecided { .. } | SessionRefusal::Readers(_) => PauseReason::Undecided,
-            SessionRefusal::Overwrites { .. } | SessionRefusal::LeasedKeys { .. } | SessionRefusal::Orphans { .. } => {
-                PauseReason::Overwrites
-            }
+            SessionRefusal::Overwrites { .. }
+            | SessionRefusal::EditedAfterApproval
+            | SessionRefusal::LeasedKeys { .. }
+            | SessionRefusal::Orphans { .. } => PauseReason::Overwrites,
             SessionRefusal::Deletions { .. } => PauseReason::DeletionLimits,
             SessionRefusal::Unproved { .. } => PauseReason::Unproved,
             SessionRefusal::Brake { .. } => PauseReason::Brake,
@@ -267,6 +273,7 @@ impl SessionRefusal {
             SessionRefusal::Swapped => (Topic::EmptyPrimary, Evidence::SmallerPrimary, None),
             // List no losses, because an approval of the listed groups would not save the values.
             SessionRefusal::Overwrites { .. } => (Topic::Deletions, Evidence::OverwriteLimit, None),
+            SessionRefusal::EditedAfterApproval => (Topic::Deletions, Evidence::EditedAfterApproval, None),
             SessionRefusal::LeasedKeys { prefixes } => {
                 (Topic::Deletions, Evidence::LeasedKeys { prefixes: prefixes.clone() }, None)
             }
@@ -284,19 +291,10 @@ impl SessionRefusal {
     }
 
     /// The request to store, or `None` if this refusal cannot be approved. `primary` is the current cluster ID.
-    pub fn approval_request(&self, primary: ClusterId, now_ms: UnixMs, holder: &str) -> Option<ApprovalRequest> {
+    pub fn approval_request(&self, primary: ClusterId, asked_ms: UnixMs, holder: &str) -> Option<ApprovalRequest> {
         let (topic, evidence, losses) = self.topic()?;
-        let primary = primary.to_owned();
         let holder = holder.to_owned();
-        Some(ApprovalRequest {
-            format: ApprovalRequest::FORMAT,
-            topic,
-            evidence,
-            primary,
-            losses,
-            asked_ms: now_ms,
-            holder,
-        })
+        Some(ApprovalRequest { format: ApprovalRequest::FORMAT, topic, evidence, primary, losses, asked_ms, holder })
     }
 }
 

@@ -184,6 +184,7 @@ impl<'a> Accept<'a> {
         let checkpoint = record.checkpoint.get()?;
         let mut plan = AcceptPlan::new(&self.config.link, request.clone(), now_ms());
         plan.is_first_sync = checkpoint.as_ref().is_none_or(|checkpoint| checkpoint.phase == Phase::FirstSync);
+        plan.standby_revision = record.revision;
         let valid = record.approval.known().filter(|approval| approval.approves(&request, plan.now_ms));
         plan.approved = valid.map(|approval| (approval.given_ms, approval.by));
         if primary != request.primary {

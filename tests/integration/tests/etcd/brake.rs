@@ -81,6 +81,7 @@ async fn accept(link: &Link, request: &ApprovalRequest) -> Result<()> {
         evidence: request.evidence.clone(),
         primary: request.primary,
         primary_raft: None,
+        standby_revision: None,
         groups,
         earlier: vec![],
         given_ms: UnixMs(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as u64),

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::Revision;
 use etcd_sync_core::etcd::request::{Compare, Op, Txn};
-use etcd_sync_core::link::approval::{ALL_NAMESPACES, Approval, ApprovalRequest, EarlierApproval, GROUPS_MAX, Group};
+use etcd_sync_core::link::approval::{
+    ALL_NAMESPACES, Approval, ApprovalRequest, EarlierApproval, Evidence, GROUPS_MAX, Group,
+};
 use etcd_sync_core::link::fence::is_standby;
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::link::state::StateKeys;
@@ -36,6 +38,7 @@ impl Grant<'_> {
             evidence,
             primary,
             primary_raft: self.primary_raft,
+            standby_revision: None,
             given_ms: self.now_ms,
             by: self.by.to_owned(),
         }
@@ -58,7 +61,10 @@ impl Grant<'_> {
         };
         let last = EarlierApproval { topic: earlier.topic, evidence: earlier.evidence.clone() };
         let mut all: Vec<EarlierApproval> = earlier.earlier.iter().cloned().chain([last]).collect();
-        all.retain(|previous| previous.topic != self.request.topic);
+        // The leases would need another approval, which would replace this one.
+        let keeps_leases = self.request.evidence == Evidence::EditedAfterApproval;
+        let is_kept = |evidence: &Evidence| keeps_leases && matches!(evidence, Evidence::LeasedKeys { .. });
+        all.retain(|previous| previous.topic != self.request.topic || is_kept(&previous.evidence));
         all
     }
 }

@@ -30,6 +30,8 @@ pub struct Overwrites {
     pub keys: u64,
     /// Values to save. Those that an approval covers are not included.
     pub replaced: ValueCount,
+    /// Values in the approved groups that were written after the approval. They are saved too.
+    pub edited_after_approval: ValueCount,
     /// The installer's objects that do not count towards the limits.
     pub installer_objects: ValueCount,
     /// End of the installation in Unix seconds, if the standby is newly installed.
@@ -71,20 +73,21 @@ impl Overwrites {
         if !prefixes.is_empty() {
             return Err(SessionRefusal::LeasedKeys { prefixes });
         }
-        if self.replaced.keys == 0 {
-            return Ok(());
-        }
-        if limits.is_nearly_all(saved.0 + self.replaced.keys, self.keys) || !self.allows(limits, saved, self.replaced) {
+        let is_nearly_all = limits.is_nearly_all(saved.0 + self.replaced.keys, self.keys);
+        if self.replaced.keys > 0 && (is_nearly_all || !self.allows(limits, saved, self.replaced)) {
             return Err(SessionRefusal::Overwrites { replaced: self.replaced.keys, keys: self.keys });
+        }
+        let mut to_save = self.replaced;
+        to_save += self.edited_after_approval;
+        if self.edited_after_approval.keys > 0 && !to_save.can_be_saved(saved) {
+            return Err(SessionRefusal::EditedAfterApproval);
         }
         Ok(())
     }
 
     /// Whether `more` values may be replaced and saved. The saved ones count too, so that a restart does not renew the limit.
     pub(crate) fn allows(&self, limits: DeletionLimits, saved: (u64, u64), more: ValueCount) -> bool {
-        let keys = saved.0 + more.keys;
-        let bytes = saved.1 + more.bytes;
-        limits.allows(keys, self.keys) && keys <= SAVED_KEYS_MAX && bytes <= SAVED_BYTES_MAX && !more.has_oversized
+        limits.allows(saved.0 + more.keys, self.keys) && more.can_be_saved(saved)
     }
 
     /// Whether a value is the standby's own data: not a copy, an edit of a copy, or a controller's reaction to one. `base` is the
@@ -114,6 +117,11 @@ impl ValueCount {
         let transaction_bytes = 2 * standby.key.len() + standby.value.len() + primary.value.len();
         let has_oversized = transaction_bytes > BatchLimits::DEFAULT.bytes;
         ValueCount { keys: 1, bytes: standby.value.len() as u64, has_oversized }
+    }
+
+    /// Whether these values fit beside the `saved` ones.
+    pub(crate) fn can_be_saved(self, saved: (u64, u64)) -> bool {
+        saved.0 + self.keys <= SAVED_KEYS_MAX && saved.1 + self.bytes <= SAVED_BYTES_MAX && !self.has_oversized
     }
 }
 

@@ -455,6 +455,7 @@ pub fn approval_of(request: ApprovalRequest, groups: Vec<Group>, given_ms: u64) 
         evidence: request.evidence,
         primary: request.primary,
         primary_raft: None,
+        standby_revision: None,
         groups,
         resync: false,
         earlier: vec![],

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::Op;
-use etcd_sync_core::link::approval::{ApprovalRequest, Group};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Evidence, Group};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::ScopeConfig;
-use etcd_sync_session::{CarryOver, DeletionLimits, Input, SessionRefusal};
+use etcd_sync_session::{CarryOver, DeletionLimits, Input, SAVED_BYTES_MAX, SessionRefusal};
 
 use crate::daemon::{Commit, approval_of};
 use crate::model::Model;
@@ -136,6 +137,40 @@ fn overwrite_limit_applies_to_standby_edits_made_during_the_copy() {
 }
 
 #[test]
+fn values_written_after_the_approval_are_saved_above_the_deletion_limit() {
+    let mut run = Run::with_approved_first_sync();
+    (0..2 * LIMIT).for_each(|number| run.pair.standby.write(vec![put(&name(number), "before the count")]));
+    run.begin();
+    run.pair.standby.write(vec![put(&name(KEYS - 1), "after the count")]);
+    run.pair.run();
+    assert_eq!(run.pair.daemon.refused, None);
+    assert_eq!(values(&run.pair.standby), values(&run.pair.primary));
+    let saved = run.pair.standby.state(&KeyRange::prefix(&run.pair.keys().saved_prefix), Revision::MAX);
+    assert_eq!(saved.len() as u64, 2 * LIMIT + 1);
+    assert!(saved.values().all(|kv| kv.value.ends_with(b"the count")));
+}
+
+#[test]
+fn value_that_cannot_be_saved_after_the_approval_needs_only_one_more() {
+    let large = "x".repeat(SAVED_BYTES_MAX as usize / 8);
+    for has_counted in [false, true] {
+        let mut run = Run::with_approved_first_sync();
+        if has_counted {
+            run.begin();
+        }
+        run.pair.standby.write(vec![put(&name(0), &large)]);
+        run.pair.run();
+        assert_eq!(run.pair.daemon.refused, Some(SessionRefusal::EditedAfterApproval));
+        assert!(values(&run.pair.standby)[name(0).as_bytes()] == large);
+        run.approve();
+        run.pair.standby.write(vec![put(&name(0), &large)]);
+        run.pair.run();
+        assert_eq!(run.pair.daemon.refused, None);
+        assert!(values(&run.pair.standby) == values(&run.pair.primary));
+    }
+}
+
+#[test]
 fn a_complete_copy_removes_its_commit_log() {
     let mut run = Run::new(0);
     run.pair.run();
@@ -157,6 +192,16 @@ impl Run {
         let mut pair = Pair::new(&scope);
         (0..KEYS).for_each(|number| pair.primary.write(vec![put(&name(number), "primary")]));
         Run { pair, random: Random(seed), counts: Counts::default() }
+    }
+
+    /// Like [`Run::new`], but the standby has its own value for each key, and their replacement is approved.
+    fn with_approved_first_sync() -> Run {
+        let mut run = Run::new(0);
+        run.pair.daemon.deletion_limits = DeletionLimits { count: LIMIT, percent: 10 };
+        (0..KEYS).for_each(|number| run.pair.standby.write(vec![put(&name(number), "production")]));
+        run.pair.run();
+        run.approve();
+        run
     }
 
     fn phase(&self) -> Option<Phase> {
@@ -232,7 +277,9 @@ impl Run {
         let keys = self.pair.keys();
         let stored = self.pair.standby.get(&keys.approval_request).expect("an approval is pending");
         let request = ApprovalRequest::decode(&stored.value).expect("it is valid");
-        let approval = approval_of(request, vec![Group::default()], self.pair.now_ms);
+        let is_first = request.evidence != Evidence::EditedAfterApproval;
+        let standby_revision = is_first.then_some(StandbyRevision(self.pair.standby.revision));
+        let approval = Approval { standby_revision, ..approval_of(request, vec![Group::default()], self.pair.now_ms) };
         self.pair.standby.write(vec![Op::Put { key: keys.approval, value: approval.encode(), lease: 0 }]);
         self.pair.daemon.refused = None;
     }

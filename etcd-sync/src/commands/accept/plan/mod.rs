@@ -8,9 +8,10 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::TxnReply;
-use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group, is_same_request};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Evidence, Group, is_same_request};
 use etcd_sync_core::link::fence::{NotStandby, ensure_standby};
 use etcd_sync_core::link::history::RaftMark;
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_model::recovery::approval::Grant;
 use etcd_sync_model::recovery::losses::Loss;
@@ -56,6 +57,8 @@ pub struct AcceptPlan {
     pub request: ApprovalRequest,
     /// The link's first sync is not complete, so the replaced values are the standby's own.
     pub is_first_sync: bool,
+    /// The standby's revision before the comparison.
+    pub standby_revision: StandbyRevision,
     /// Time (Unix milliseconds) and author of an existing valid approval.
     pub approved: Option<(UnixMs, String)>,
     pub now_ms: UnixMs,
@@ -74,6 +77,7 @@ impl AcceptPlan {
             link: link.to_owned(),
             request,
             is_first_sync: false,
+            standby_revision: StandbyRevision::ZERO,
             approved: None,
             now_ms,
             dependents: Vec::new(),
@@ -128,7 +132,10 @@ impl AcceptPlan {
     /// Builds the approval for the groups that were found now. `earlier` is the stored one that it replaces.
     pub fn approval(&self, mark: Option<RaftMark>, earlier: Option<&Approval>, by: &str) -> Approval {
         let grant = Grant { request: &self.request, primary_raft: mark, earlier, by, now_ms: self.now_ms };
-        grant.approval(self.groups.keys().cloned())
+        // Otherwise, a client that never stops writing would keep the first sync from ever being approved.
+        let covers_later_writes = self.request.evidence == Evidence::EditedAfterApproval;
+        let standby_revision = (!covers_later_writes).then_some(self.standby_revision);
+        Approval { standby_revision, ..grant.approval(self.groups.keys().cloned()) }
     }
 }
 

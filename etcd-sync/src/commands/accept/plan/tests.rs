@@ -252,6 +252,20 @@ fn approval_keeps_earlier_valid_approvals() {
 }
 
 #[test]
+fn only_the_second_approval_of_a_first_sync_covers_later_writes() {
+    let leases = Evidence::LeasedKeys { prefixes: vec!["/app/".into()] };
+    let mut plan = AcceptPlan { standby_revision: StandbyRevision(7), ..plan(Topic::Deletions) };
+    plan.request.evidence = leases.clone();
+    let first = plan.approval(None, None, "me");
+    assert_eq!(first.standby_revision, Some(StandbyRevision(7)));
+    plan.request.evidence = Evidence::EditedAfterApproval;
+    let second = plan.approval(None, Some(&first), "me");
+    assert_eq!(second.standby_revision, None);
+    assert!(second.matches(Topic::Deletions, &leases));
+    assert!(plan.text(1, &Site::default()).contains("Values that clients write after this approval"));
+}
+
+#[test]
 fn approval_is_refused_if_the_request_or_role_changed() {
     let keys = StateKeys::new("default");
     let plan = plan(Topic::Deletions);

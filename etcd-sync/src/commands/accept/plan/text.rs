@@ -113,6 +113,10 @@ impl AcceptPlan {
                  standby cluster with the primary's scope uses this etcd, because it would be promoted.",
             );
         }
+        if request.evidence == Evidence::EditedAfterApproval {
+            text.push('\n');
+            text += &paragraph("Values that clients write after this approval are replaced, and are not saved.");
+        }
         if self.is_first_sync && self.total.replaced > 0 {
             text.push('\n');
             text += &paragraph(

@@ -11,65 +11,59 @@ use crate::link::history::{Contradiction, KeyConflict};
 use crate::revision::PrimaryRevision;
 
 /// The reason for an approval request. The names of variants and fields are stored.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+///
+/// The text must include every field: a leader stores a new request only when its pause message changes, so it would
+/// not notice a change of an omitted field.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Evidence {
     /// The primary's cluster ID differs from the checkpoint's.
-    OtherCluster {
-        recorded: ClusterId,
-        found: ClusterId,
-    },
+    #[error("the primary's cluster ID is {found}, but {recorded} was recorded")]
+    OtherCluster { recorded: ClusterId, found: ClusterId },
     /// The primary's Raft status contradicts the history record.
-    PrimaryRaft {
-        contradiction: Contradiction,
-    },
+    #[error("{contradiction}")]
+    PrimaryRaft { contradiction: Contradiction },
     /// The standby's Raft status contradicts the history record. `from` is the time of the checkpoint, in RFC 3339.
-    StandbyRaft {
-        contradiction: Contradiction,
-        from: String,
-    },
+    #[error("{contradiction}; the restored checkpoint is from {from}")]
+    StandbyRaft { contradiction: Contradiction, from: String },
     /// A key of the primary contradicts the history record.
-    RecordedKey {
-        conflict: KeyConflict,
-    },
+    #[error("{conflict}")]
+    RecordedKey { conflict: KeyConflict },
     /// The primary lacks the last applied change.
-    WitnessMissing {
-        key: String,
-        revision: PrimaryRevision,
-    },
+    #[error("it lacks the last synchronized change, of {key} at revision {revision}")]
+    WitnessMissing { key: String, revision: PrimaryRevision },
     /// A value from before the checkpoint differs from its unedited copy.
-    ValueDiffers {
-        key: String,
-        revision: PrimaryRevision,
-    },
+    #[error("the value of {key} at revision {revision} differs from the synchronized one")]
+    ValueDiffers { key: String, revision: PrimaryRevision },
     /// The watch delivered an unknown change from before the checkpoint.
-    UnappliedChange {
-        key: String,
-        revision: PrimaryRevision,
-    },
+    #[error("it changed {key} at revision {revision}, but the synchronized history has no such change")]
+    UnappliedChange { key: String, revision: PrimaryRevision },
+    #[error("no key was found under the synchronized prefixes")]
     EmptyPrimary,
+    #[error("the primary has far fewer keys in scope than the standby")]
     SmallerPrimary,
+    #[error("the first sync would replace more values than the limit allows")]
     OverwriteLimit,
+    /// The approval of this evidence also covers the values that are written after it.
+    #[error("since the last approval, clients have written more values than the standby can save")]
+    EditedAfterApproval,
     /// Before the first sync, the standby has keys with a lease below these prefixes.
-    LeasedKeys {
-        prefixes: Vec<String>,
-    },
+    #[error("the standby has keys with a live lease below {}", prefixes.join(", "))]
+    LeasedKeys { prefixes: Vec<String> },
+    #[error("the keys to delete or overwrite exceed the deletion limit")]
     DeletionLimit,
     /// A copy would replace the standby's own objects, whose dependents have finalizers. `owners` has the first of them.
-    Orphans {
-        owners: Vec<String>,
-    },
+    #[error("the standby's own {} would be replaced, and lose dependents with finalizers", owners.join(", "))]
+    Orphans { owners: Vec<String> },
     /// The primary's history is unverified, and a resync would remove more values than the standby can save.
+    #[error("the primary's history cannot be verified up to this standby's checkpoint")]
     SaveLimit,
     /// `applied` is the number of deletions that had already reached the standby, if any.
-    Brake {
-        trigger: BrakeTrigger,
-        applied: Option<u64>,
-    },
+    #[error("{trigger}{}", applied.map_or_else(String::new, already_lost))]
+    Brake { trigger: BrakeTrigger, applied: Option<u64> },
     /// Evidence from another release that exists only as text. It matches only an identical text.
-    Unrecognized {
-        text: String,
-    },
+    #[error("{text}")]
+    Unrecognized { text: String },
 }
 
 impl Evidence {
@@ -95,50 +89,8 @@ pub enum BrakeTrigger {
     Crd { name: String, objects: u64 },
 }
 
-/// The text must include every field: a leader stores a new request only when its pause message changes, so it would
-/// not notice a change of an omitted field.
-impl fmt::Display for Evidence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OtherCluster { recorded, found } => {
-                write!(f, "the primary's cluster ID is {found}, but {recorded} was recorded")
-            }
-            Self::PrimaryRaft { contradiction } => contradiction.fmt(f),
-            Self::StandbyRaft { contradiction, from } => {
-                write!(f, "{contradiction}; the restored checkpoint is from {from}")
-            }
-            Self::RecordedKey { conflict } => conflict.fmt(f),
-            Self::WitnessMissing { key, revision } => {
-                write!(f, "it lacks the last synchronized change, of {key} at revision {revision}")
-            }
-            Self::ValueDiffers { key, revision } => {
-                write!(f, "the value of {key} at revision {revision} differs from the synchronized one")
-            }
-            Self::UnappliedChange { key, revision } => {
-                write!(f, "it changed {key} at revision {revision}, but the synchronized history has no such change")
-            }
-            Self::EmptyPrimary => f.write_str("no key was found under the synchronized prefixes"),
-            Self::SmallerPrimary => f.write_str("the primary has far fewer keys in scope than the standby"),
-            Self::OverwriteLimit => f.write_str("the first sync would replace more values than the limit allows"),
-            Self::LeasedKeys { prefixes } => {
-                write!(f, "the standby has keys with a live lease below {}", prefixes.join(", "))
-            }
-            Self::DeletionLimit => f.write_str("the keys to delete or overwrite exceed the deletion limit"),
-            Self::Orphans { owners } => {
-                write!(
-                    f,
-                    "the standby's own {} would be replaced, and lose dependents with finalizers",
-                    owners.join(", ")
-                )
-            }
-            Self::SaveLimit => f.write_str("the primary's history cannot be verified up to this standby's checkpoint"),
-            Self::Brake { trigger, applied: None } => trigger.fmt(f),
-            Self::Brake { trigger, applied: Some(keys) } => {
-                write!(f, "{trigger}; the standby has already lost {keys} of them")
-            }
-            Self::Unrecognized { text } => f.write_str(text),
-        }
-    }
+fn already_lost(keys: u64) -> String {
+    format!("; the standby has already lost {keys} of them")
 }
 
 impl fmt::Display for BrakeTrigger {

@@ -2,21 +2,29 @@
 //! An approval is used once, for its request.
 
 mod evidence;
+mod group;
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use common_text::UnixMs;
 use serde::{Deserialize, Serialize};
 
 use super::history::RaftMark;
 use crate::etcd::cluster_id::ClusterId;
+use crate::etcd::kv::KeyValue;
+use crate::object::encryption::Keyring;
+use crate::object::managers::is_unedited_since;
+use crate::revision::StandbyRevision;
 use crate::scope::Scope;
 use crate::{named_enum, versioned_record};
 
 pub use self::evidence::{BrakeTrigger, Evidence};
+pub use self::group::{ALL_NAMESPACES, Group};
 
 pub const APPROVAL_TTL_MS: u64 = 60 * 60 * 1_000;
+
+/// The most that the clock of an API server is assumed to be behind that of `accept`.
+const CLOCK_MARGIN_SECONDS: i64 = 300;
 
 /// Maximum number of groups. Further keys are counted in one unnamed group.
 pub const GROUPS_MAX: usize = 2_000;
@@ -42,40 +50,6 @@ named_enum! {
         Unproved = "unproved",
         /// A mass deletion on the primary engaged the brake.
         Brake = "brake",
-    }
-}
-
-/// Wildcard for the namespace of a group. It is not a valid namespace name.
-pub const ALL_NAMESPACES: &str = "*";
-
-/// Objects of one resource in one namespace.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Group {
-    /// The resource with its API group, such as `deployments` or `widgets.example.com`; empty for keys of another form.
-    pub resource: String,
-    /// Empty for cluster-scoped objects. An approval may use [`ALL_NAMESPACES`].
-    pub namespace: String,
-}
-
-impl Group {
-    /// The group of a key in scope.
-    pub fn of(scope: &Scope, key: &[u8]) -> Self {
-        let parsed = scope.object_key(key);
-        parsed.map_or_else(Group::default, |object| Group {
-            resource: object.resource_name(),
-            namespace: object.namespace.map(str::to_owned).unwrap_or_default(),
-        })
-    }
-}
-
-/// Formats as `deployments in team-a`.
-impl fmt::Display for Group {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (&self.resource[..], &self.namespace[..]) {
-            ("", _) => f.write_str("other keys"),
-            (resource, "") => f.write_str(resource),
-            (resource, namespace) => write!(f, "{resource} in {namespace}"),
-        }
     }
 }
 
@@ -212,6 +186,9 @@ pub struct Approval {
     /// The primary's Raft position at the time of the approval. A later restore invalidates the approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary_raft: Option<RaftMark>,
+    /// `accept` has saved the standby's values up to this revision. Without it, a first sync replaces newer values too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_revision: Option<StandbyRevision>,
     /// The groups in which deletions are approved. Their number is not limited, because a namespace is deleted in
     /// batches, and more deletions can follow the approval.
     pub groups: Vec<Group>,
@@ -271,6 +248,16 @@ impl Approval {
         };
         self.groups.iter().any(is_covered)
     }
+
+    /// Whether the standby's value is too new for `accept` to have saved it. A new status does not count, because
+    /// controllers write one all the time.
+    pub fn is_edited_later(&self, keyring: &Keyring, standby: &KeyValue) -> bool {
+        let is_later = |revision| self.standby_revision.is_some_and(|saved| StandbyRevision(revision) > saved);
+        let since = self.given_ms.seconds().cast_signed() - CLOCK_MARGIN_SECONDS;
+        let is_unedited =
+            || keyring.decrypt(&standby.key, &standby.value).is_ok_and(|plain| is_unedited_since(&plain, since));
+        is_later(standby.create_revision) || is_later(standby.mod_revision) && !is_unedited()
+    }
 }
 
 /// Whether two requests are for the same incident. Their replica, time and counted losses may differ.
@@ -302,6 +289,7 @@ mod tests {
             evidence,
             primary: ClusterId(0xc1),
             primary_raft: None,
+            standby_revision: None,
             groups: vec![],
             earlier: vec![],
             given_ms: UnixMs(1),
@@ -332,19 +320,6 @@ mod tests {
         let approval = approval(Topic::StandbyRestored, request(8, "2026-01-02T00:00:00Z").evidence);
         assert!(approval.approves(&request(13, "2026-01-02T00:00:00Z"), UnixMs(2)));
         assert!(!approval.approves(&request(8, "2026-01-01T00:00:00Z"), UnixMs(2)));
-    }
-
-    #[test]
-    fn keys_are_grouped_by_resource_and_namespace() {
-        let group = |key: &str| {
-            let Group { resource, namespace } = Group::of(&scope(), key.as_bytes());
-            (resource, namespace)
-        };
-        let pair = |resource: &str, namespace: &str| (resource.to_owned(), namespace.to_owned());
-        assert_eq!(group("/registry/configmaps/apps/a"), pair("configmaps", "apps"));
-        assert_eq!(group("/registry/namespaces/apps"), pair("namespaces", ""));
-        assert_eq!(group("/registry/example.com/widgets/apps/a"), pair("widgets.example.com", "apps"));
-        assert_eq!(group("/elsewhere"), pair("", ""));
     }
 
     #[test]
@@ -391,6 +366,26 @@ mod tests {
         assert_eq!(approval.evidence_on(Topic::OtherHistory).count(), 0);
         approval.earlier.clear();
         assert!(!String::from_utf8_lossy(&approval.encode()).contains("earlier"));
+    }
+
+    #[test]
+    fn later_edit_counts_but_a_later_status_does_not() {
+        let of_earlier_release = approval(Topic::Deletions, Evidence::OverwriteLimit);
+        let given_ms = UnixMs(1_800_000_000_000);
+        let approval = Approval { standby_revision: Some(StandbyRevision(10)), given_ms, ..of_earlier_release.clone() };
+        for (entry, create_revision, mod_revision, is_edited) in [
+            (r#"{"time":"2027-01-15T08:00:01Z"}"#, 5, 10, false),
+            (r#"{"time":"2027-01-15T08:00:01Z"}"#, 5, 11, true),
+            (r#"{"time":"2027-01-15T07:59:00Z"}"#, 5, 11, true),
+            (r#"{"subresource":"scale"}"#, 5, 11, true),
+            (r#"{"time":"2027-01-15T08:00:01Z","subresource":"status"}"#, 5, 11, false),
+            (r#"{"time":"2027-01-15T08:00:01Z","subresource":"status"}"#, 11, 11, true),
+        ] {
+            let value = format!(r#"{{"metadata":{{"managedFields":[{{"time":"2026-01-01T00:00:00Z"}},{entry}]}}}}"#);
+            let kv = KeyValue { key: "/a".into(), value: value.into(), create_revision, mod_revision, lease: 0 };
+            assert_eq!(approval.is_edited_later(&Keyring::none(), &kv), is_edited, "{entry} at {mod_revision}");
+            assert!(!of_earlier_release.is_edited_later(&Keyring::none(), &kv));
+        }
     }
 
     #[test]
