@@ -98,6 +98,8 @@ pub struct CarryOver {
     /// The synchronizer's revisions on the standby. The checkpoint stores only a few, and none for the last puts of a
     /// copy.
     pub(super) own: OwnRevisions,
+    /// The index of the waiting values, so that the next start need not read all of them again.
+    pub waiting: Arc<Waiting>,
 }
 
 impl CarryOver {

@@ -18,11 +18,12 @@ use etcd_sync_model::snapshot::ClusterSnapshot;
 use futures_util::TryStreamExt;
 
 use super::unapplied::unapplied_keys;
-use crate::cluster::listing::Listing;
-use crate::cluster::read::get_existing;
+use crate::cluster::read::{Scan, get_existing};
 use crate::cluster::workload_clusters;
 use crate::pair::Pair;
 use crate::record::ledgers::{edited_keys, local_keys, waiting_keys};
+
+const KEYS_PAGE: i64 = 5_000;
 
 pub struct LossScan<'a> {
     pair: &'a Pair,
@@ -106,11 +107,16 @@ impl<'a> LossScan<'a> {
                 || groups.contains(&Group { namespace: ALL_NAMESPACES.into(), ..group })
                 || self.classifier.is_terminating(key)
         };
-        let mut affected = BTreeSet::from_iter(waiting_keys(standby, keys).await?.into_iter().filter(is_affected));
-        let mut listing = Listing::new(standby, scope, 0);
-        while let Some(kv) = listing.next().await? {
-            affected.extend(is_affected(&kv.key).then(|| Bytes::copy_from_slice(&kv.key)));
-        }
+        let has_terminating = self.classifier.terminating.as_ref().is_some_and(|it| *it != Terminating::default());
+        let ranges = match Group::ranges(scope, &groups).filter(|_| !has_terminating) {
+            Some(live) => [live.iter().map(|range| keys.waiting_range(range)).collect(), live].concat(),
+            None => [vec![KeyRange::prefix(&keys.waiting_prefix)], scope.scanned_ranges()].concat(),
+        };
+        let select = |kv: KeyValue| {
+            let key = keys.waiting_key(&kv.key).or_else(|| Some(kv.key).filter(|key| scope.in_scope(key)))?;
+            is_affected(&key).then(|| Bytes::copy_from_slice(&key))
+        };
+        let affected = Scan::keys(standby, ranges, KEYS_PAGE).filter_map(select).await?;
         self.compare_keys(affected, |classifier, versions| {
             classifier.loss(versions).map_or(Ok(()), |(kv, loss)| each(kv, loss))
         })

@@ -1,6 +1,7 @@
 //! Reads the state of both clusters before a session begins.
 
 use std::collections::{BTreeMap, HashSet};
+use std::mem::take;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -61,12 +62,15 @@ pub async fn gather(
     let record = read_snapshot(standby, &keys).await?;
     let previous_links =
         if record.role_entry.is_none() { links::links_with_checkpoint(standby).await? } else { vec![] };
-    let source = primary.identity().await?;
-    let (local_keys, commit_log, filtered_owners) =
-        tokio::try_join!(local_keys(standby, &keys), commit_log(standby, &keys), filtered_owners(standby, &keys))?;
-    let edited_keys = edited_keys(standby, &keys).await?.into_iter().collect();
-    let damaged = damaged_keys(standby, &keys).await?.into_iter().collect();
-    let finished = finished_keys(standby, &keys).await?.into_iter().collect();
+    let (source, local_keys, commit_log, filtered_owners, edited_keys, damaged, finished) = tokio::try_join!(
+        primary.identity(),
+        local_keys(standby, &keys),
+        commit_log(standby, &keys),
+        filtered_owners(standby, &keys),
+        edited_keys(standby, &keys),
+        damaged_keys(standby, &keys),
+        finished_keys(standby, &keys),
+    )?;
     let checkpoint = record.checkpoint.known();
     let cluster = source.cluster_id;
     let at = checkpoint.as_ref().map_or(0, |record| record.revision.get());
@@ -76,8 +80,22 @@ pub async fn gather(
             None => Ok(None),
         }
     };
+    let survey =
+        Survey { guards: Guards::new(standby, &keys, encryption, scope), primary, record: &record, local: &local_keys };
+    let claims = OwnClaims { standby, scope, encryption, record: &record, local: &local_keys };
+    let waiting_claims = Box::pin(claims.waiting(&keys)).await?;
     // Run concurrently, because each takes at least one round trip to the other site.
-    let (history, witness_recognized, primary_is_empty, primary_standby_links, diverged, same_identity, swapped) = tokio::try_join!(
+    let (
+        history,
+        witness_recognized,
+        primary_is_empty,
+        primary_standby_links,
+        diverged,
+        same_identity,
+        swapped,
+        guards,
+        own_claims,
+    ) = tokio::try_join!(
         history::gather(primary, standby, &keys, &record, cluster, PrimaryRevision(at), carried.primary_reading),
         witness,
         is_empty(primary, scope),
@@ -85,13 +103,9 @@ pub async fn gather(
         read_primary_promotion(primary, &keys),
         identity::shared(primary, standby),
         async { Ok(!record.checkpoint.exists() && are_swapped(primary, standby, scope).await?) },
+        Box::pin(survey.plan(scope)),
+        Box::pin(claims.find(primary, &waiting_claims)),
     )?;
-    let survey =
-        Survey { guards: Guards::new(standby, &keys, encryption, scope), primary, record: &record, local: &local_keys };
-    let claims = OwnClaims { standby, scope, encryption, record: &record, local: &local_keys };
-    let waiting_claims = Box::pin(claims.waiting(&keys)).await?;
-    let (guards, own_claims) =
-        tokio::try_join!(Box::pin(survey.plan(scope)), Box::pin(claims.find(primary, &waiting_claims)))?;
     let own_namespaces = guards.origins.own.keys().map(|key| Bytes::from(key.clone()));
     let local_keys: HashSet<Bytes> = local_keys.into_iter().chain(own_namespaces).collect();
     let behind = checkpoint.as_ref().filter(|record| record.phase == Phase::Streaming);
@@ -104,7 +118,10 @@ pub async fn gather(
     }
     let standby_keys =
         if carried.catch_up.changes(behind) >= backlog_min { Some(count(standby, scope).await?) } else { None };
-    let waiting = Box::pin(examined(standby, &keys, &guards.apply(scope), encryption, &carried.kinds)).await?;
+    // A restored standby uses the numbers of its revisions again.
+    let earlier = if history.standby.contradiction.is_none() { take(&mut carried.waiting) } else { Default::default() };
+    let waiting =
+        Box::pin(examined(standby, &keys, &guards.apply(scope), encryption, &carried.kinds, &earlier)).await?;
     let standby_revision = record.revision;
     let target = standby.identity().await?;
     let paused = record.paused_kinds.clone();
@@ -121,9 +138,9 @@ pub async fn gather(
         local_keys: local_keys.into_iter().collect(),
         filtered_owners,
         own_claims,
-        edited_keys,
-        damaged,
-        finished,
+        edited_keys: edited_keys.into_iter().collect(),
+        damaged: damaged.into_iter().collect(),
+        finished: finished.into_iter().collect(),
         waiting,
         // Use the record's revision, so that late writes of an abandoned copy count as newer.
         standby_revision,
