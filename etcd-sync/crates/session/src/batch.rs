@@ -67,10 +67,10 @@ impl Write {
         Change { revision: revision.get(), key: self.key().clone(), kind: kind.into(), is_leased, ..Change::default() }
     }
 
-    fn into_version(self) -> Option<Version> {
+    /// The value, or `None` for a deletion.
+    pub fn value(&self) -> Option<&Bytes> {
         match self {
-            Write::Put { value, .. } => Some(Version { value, is_waiting: false }),
-            Write::Wait { value, .. } => Some(Version { value, is_waiting: true }),
+            Write::Put { value, .. } | Write::Wait { value, .. } => Some(value),
             Write::Delete { .. } | Write::DeleteLive { .. } | Write::DeleteWaiting { .. } => None,
         }
     }
@@ -83,10 +83,7 @@ impl Write {
 
     /// Size of the key and the value.
     pub fn data_bytes(&self) -> usize {
-        match self {
-            Write::Put { key, value } | Write::Wait { key, value, .. } => key.len() + value.len(),
-            Write::Delete { key } | Write::DeleteLive { key } | Write::DeleteWaiting { key } => key.len(),
-        }
+        self.key().len() + self.value().map_or(0, Bytes::len)
     }
 }
 
@@ -125,7 +122,7 @@ impl BatchLimits {
 }
 
 /// The writes of one transaction, and the checkpoint position after it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
     /// Changes, each key at most once.
     pub writes: Vec<Write>,
@@ -140,7 +137,7 @@ pub struct Batch {
 }
 
 /// A queue of changes, cut into [`Batch`]es.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Batcher {
     queue: VecDeque<Queued>,
     queued_bytes: usize,
@@ -169,18 +166,7 @@ impl Batcher {
     /// `offset` changes are skipped.
     pub fn resume(revision: PrimaryRevision, offset: u64) -> Self {
         let skip = (offset > 0).then_some((revision, offset));
-        let queue = VecDeque::new();
-        let is_mid_revision = offset > 0;
-        Batcher {
-            queue,
-            queued_bytes: 0,
-            revision,
-            index: 0,
-            skip,
-            is_mid_revision,
-            lists_changes: false,
-            bytes_max: None,
-        }
+        Batcher { revision, skip, is_mid_revision: offset > 0, ..Batcher::default() }
     }
 
     /// Sets whether each batch lists its changes for the undo log, and leaves room for that list in the transaction.
@@ -316,8 +302,7 @@ impl Batcher {
     }
 
     fn take(&mut self, count: usize) -> Batch {
-        let mut batch =
-            Batch { writes: Vec::new(), revision: PrimaryRevision::ZERO, offset: 0, last: None, changes: Vec::new() };
+        let mut batch = Batch::default();
         // For each key, the indexes of its write and of its last change.
         let mut place: HashMap<Bytes, (usize, usize)> = HashMap::new();
         for queued in self.queue.drain(..count) {
@@ -336,7 +321,8 @@ impl Batcher {
                 Some((index, last_change)) => {
                     let replaced = std::mem::replace(&mut batch.writes[*index], write);
                     if let Some(change) = batch.changes.get_mut(std::mem::replace(last_change, change_index)) {
-                        change.superseded = replaced.into_version();
+                        let is_waiting = matches!(replaced, Write::Wait { .. });
+                        change.superseded = replaced.value().map(|value| Version { value: value.clone(), is_waiting });
                     }
                 }
                 None => {

@@ -159,15 +159,13 @@ impl Session {
             Input::Tick => self.on_tick(),
             Input::Events { side: Side::Primary, events, complete, .. } => self.on_primary_events(events, complete)?,
             Input::Events { side: Side::Standby, events, previous, complete } => match &mut self.stage {
-                Stage::Streaming(streaming) => {
-                    streaming.on_standby_events(shared, &events, previous, complete)?;
-                }
-                stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
+                Stage::Streaming(streaming) => streaming.on_standby_events(shared, &events, previous, complete)?,
+                _ => debug_assert!(false, "the standby's watch is read only while streaming"),
             },
             Input::Progress { side: Side::Primary, revision } => shared.out.update_received(PrimaryRevision(revision)),
             Input::Progress { side: Side::Standby, revision } => match &mut self.stage {
-                Stage::Streaming(streaming) => streaming.on_standby_progress(StandbyRevision(revision)),
-                stage => debug_assert!(false, "the standby is not watched while {}", stage.name()),
+                Stage::Streaming(streaming) => streaming.tracker.progress(StandbyRevision(revision)),
+                _ => debug_assert!(false, "the standby's watch is read only while streaming"),
             },
             Input::WatchCompacted { side: Side::Primary } => return Err(Ended::PRIMARY_COMPACTED),
             Input::WatchCompacted { side: Side::Standby } => return Err(Ended::STANDBY_COMPACTED),
@@ -224,7 +222,7 @@ impl Session {
                 audit: streaming.is_audit_due(),
                 brake: streaming.brake.state_for_next_session(&self.shared.ctx.scope),
             },
-            Stage::Sweeping(sweeping) => Unfinished { audit: sweeping.is_audit_due(), ..Unfinished::default() },
+            Stage::Sweeping(sweeping) => Unfinished { audit: sweeping.findings.audit_due, ..Unfinished::default() },
             Stage::Opening { unfinished, .. } => (**unfinished).clone(),
             Stage::Planning(_) | Stage::Copying(_) => {
                 self.opening.as_ref().map(|opening| opening.unfinished.clone()).unwrap_or_default()
@@ -250,6 +248,7 @@ impl Session {
             page_budget,
             brake,
             own: self.shared.standby.origins.own.clone(),
+            waiting: Arc::new(self.shared.standby.waiting.clone()),
         }
     }
 
@@ -307,12 +306,12 @@ impl Session {
     fn on_primary_opened(&mut self) {
         let revision = self.checkpoint().revision;
         match &mut self.stage {
-            Stage::Copying(copying) => copying.on_opened(),
+            Stage::Copying(copying) => copying.is_watching = true,
             // Only an established watch proves that the history after the checkpoint is not compacted.
             Stage::Streaming(_) => self.shared.out.note(Note::Streaming { revision }),
             // The copy's watch failed, and was re-established only after the sweep started.
             Stage::Sweeping(_) => {}
-            stage => debug_assert!(false, "the primary is not watched while {}", stage.name()),
+            _ => debug_assert!(false, "the primary is watched only from the copy on"),
         }
     }
 
@@ -322,7 +321,7 @@ impl Session {
             Stage::Copying(copying) => copying.on_events(shared, events, complete),
             Stage::Sweeping(sweeping) => sweeping.on_events(shared, events, complete)?,
             Stage::Streaming(streaming) => streaming.on_events(shared, events, complete)?,
-            stage => debug_assert!(false, "the primary is not watched while {}", stage.name()),
+            _ => debug_assert!(false, "the primary is watched only from the copy on"),
         }
         Ok(())
     }
@@ -378,18 +377,6 @@ impl Session {
             let rechecked =
                 shared.standby.waiting_dependents.iter().filter(|key| streaming.deletion_repair.contains(key)).count();
             shared.out.stats.lost = (streaming.deletion_repair.len() - rechecked) as u64;
-        }
-    }
-}
-
-impl Stage {
-    fn name(&self) -> &'static str {
-        match self {
-            Stage::Opening { .. } => "opening",
-            Stage::Planning(_) => "planning",
-            Stage::Copying(_) => "copying",
-            Stage::Sweeping(_) => "sweeping",
-            Stage::Streaming(_) => "streaming",
         }
     }
 }

@@ -132,8 +132,7 @@ impl Output {
     /// Counts the writes of an applied transaction. `revision` is the primary's, or 0 for the puts of a copy.
     pub(super) fn count_writes(&mut self, ctx: &Context, writes: &[Write], revision: PrimaryRevision) {
         for write in writes {
-            let deleted =
-                matches!(write, Write::Delete { .. } | Write::DeleteLive { .. } | Write::DeleteWaiting { .. });
+            let deleted = write.value().is_none();
             if deleted {
                 self.stats.deletes += 1;
             } else {

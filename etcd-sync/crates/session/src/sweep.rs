@@ -16,7 +16,7 @@ use etcd_sync_core::etcd::request::{Compare, Op, Page};
 use etcd_sync_core::link::provenance::{HistoryRead, Origin, OriginLookup};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
-use etcd_sync_core::scope::{Decision, Scope};
+use etcd_sync_core::scope::Decision;
 use etcd_sync_core::walk::{Chunk, Joined, ReadTicket, Walk, WalkOptions, join};
 
 use self::history::read_history;
@@ -30,7 +30,6 @@ use super::flight::Purpose;
 use super::losses::LossPolicy;
 use super::output::{Output, ReadFor};
 use super::shared::Shared;
-use super::standby::StandbyState;
 use super::transition::CopyFindings;
 use super::{Ended, ReadFailure, Stats};
 use crate::batch::Write;
@@ -64,7 +63,7 @@ pub(super) fn walk(ranges: &[KeyRange]) -> Walk {
 /// State of the sweep stage. The primary's watch keeps running.
 #[derive(Debug)]
 pub(super) struct Sweeping {
-    findings: CopyFindings,
+    pub(super) findings: CopyFindings,
     walk: Walk,
     round: u32,
     batches: u32,
@@ -77,7 +76,7 @@ pub(super) struct Sweeping {
     deletes: BTreeMap<Bytes, StandbyRevision>,
     /// Keys to delete whose value is saved first.
     to_save: BTreeMap<Bytes, Saving>,
-    live: LiveKeys,
+    pub(super) live: LiveKeys,
     /// Keys whose origin must be looked up in the standby's history, by the read that they need next.
     lookups: BTreeMap<HistoryRead, Vec<OriginLookup>>,
 }
@@ -139,21 +138,6 @@ impl Sweeping {
     /// Whether the standby's watch is open.
     pub(super) fn watches_standby(&self) -> bool {
         self.seen.is_some()
-    }
-
-    /// Whether the sweep found keys that may need a repair.
-    pub(super) fn is_audit_due(&self) -> bool {
-        self.findings.audit_due
-    }
-
-    pub(super) fn on_committed(
-        &mut self,
-        scope: &Scope,
-        standby: &StandbyState,
-        writes: &[Write],
-        revision: StandbyRevision,
-    ) {
-        self.live.on_applied(scope, standby, writes, revision);
     }
 
     /// Classifies and queues the primary's events.

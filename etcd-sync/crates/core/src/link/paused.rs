@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::codec::unversioned_entry;
 use super::format::Completeness;
 use crate::object::Header;
 use crate::object::definition::{Version, version_name};
@@ -19,6 +19,8 @@ const REMOVED: [&str; 2] = ["podpresets", "podsecuritypolicies"];
 /// The paused resources, by their kubectl names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Paused(pub BTreeMap<String, Pause>);
+
+unversioned_entry!(Paused);
 
 /// Why a resource is paused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,10 +167,6 @@ impl Paused {
     /// One message for each paused resource.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(|(resource, pause)| pause.line(resource))
-    }
-
-    pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("it has only plain fields").into()
     }
 }
 

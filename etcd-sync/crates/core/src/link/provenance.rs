@@ -128,12 +128,6 @@ impl OriginBounds {
     }
 }
 
-/// Whether the synchronizer wrote a past revision. `marks` are the `mod_revision`s of the marker keys, read at that
-/// revision.
-pub fn is_own_revision(revision: StandbyRevision, marks: &[StandbyRevision]) -> bool {
-    marks.contains(&revision)
-}
-
 /// Another client's change on the standby: the creation of a local key, or a change of a synchronized key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForeignChange {

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::codec::unversioned_entry;
 use crate::etcd::request::Op;
 use crate::link::drift::{content_digest, value_digest};
 use crate::link::state::StateKeys;
@@ -35,12 +36,9 @@ pub struct Marker {
     repaired_digest: String,
 }
 
-impl Marker {
-    /// Reads an entry below [`StateKeys::reverted_prefix`].
-    pub fn decode(entry: &[u8]) -> Option<Marker> {
-        serde_json::from_slice(entry).ok()
-    }
+unversioned_entry!(Marker);
 
+impl Marker {
     /// Whether `value` is still the one that the repair wrote, apart from its status.
     pub fn matches(&self, profiles: &Profiles, value: &[u8]) -> bool {
         // A stored marker may have the digest of the whole value, for an object in CBOR.
@@ -63,12 +61,8 @@ impl StateKeys {
 /// The operations that save `edited`, for the transaction that replaces it with `repaired`.
 pub fn save_ops(keys: &StateKeys, profiles: &Profiles, key: &[u8], edited: Bytes, repaired: &[u8]) -> [Op; 2] {
     let marker = Marker { repaired_digest: content_digest(profiles, repaired) };
-    let marker = serde_json::to_vec(&marker).unwrap_or_default().into();
-    [(keys.saved_entry(key), edited), (keys.reverted_entry(key), marker)].map(|(key, value)| Op::Put {
-        key,
-        value,
-        lease: 0,
-    })
+    let put = |key, value| Op::Put { key, value, lease: 0 };
+    [put(keys.saved_entry(key), edited), put(keys.reverted_entry(key), marker.encode())]
 }
 
 #[cfg(test)]

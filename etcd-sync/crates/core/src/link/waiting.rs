@@ -31,6 +31,8 @@ pub const CLAIMS: &str = "persistentvolumeclaims/";
 /// Directory of Services, relative to the Kubernetes prefix.
 pub const SERVICES: &str = "services/specs/";
 
+const API_SERVICES: &str = "apiregistration.k8s.io/apiservices/";
+
 /// The event that activates the waiting objects of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitUntil {
@@ -44,44 +46,23 @@ pub enum WaitUntil {
     BackendRuns,
 }
 
-/// A kind whose objects may wait.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WaitingKind {
-    /// Relative to the Kubernetes prefix.
-    pub directory: &'static str,
-    pub until: WaitUntil,
-}
-
-const KINDS: [WaitingKind; 2] = [
-    // If its claim were deleted or replaced, the standby would release the volume, and destroy the real storage.
-    WaitingKind { directory: VOLUMES, until: WaitUntil::Promotion },
-    // The standby's provisioner would create its own real volume for an unbound claim.
-    WaitingKind { directory: CLAIMS, until: WaitUntil::Bound },
-];
-
-const CALLING_KINDS: [WaitingKind; 4] = [
-    calling(SERVICES),
-    calling("apiregistration.k8s.io/apiservices/"),
-    calling(WEBHOOK_DIRECTORIES[0]),
-    calling(WEBHOOK_DIRECTORIES[1]),
-];
-
-const fn calling(directory: &'static str) -> WaitingKind {
-    WaitingKind { directory, until: WaitUntil::BackendRuns }
-}
-
-/// Placeholder for all deferred kinds. If their objects were live, the standby's controllers would repeat actions that
-/// the primary's controllers perform outside the cluster.
-static DEFERRED: WaitingKind = WaitingKind { directory: "", until: WaitUntil::Deferred };
-
-/// The kind of a key, if its objects may wait.
-pub fn kind_of(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
-    volume_kind(scope, key).or_else(|| scope.is_deferred(key).then_some(&DEFERRED)).or_else(|| calling_kind(scope, key))
-}
-
-fn calling_kind(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
-    let (_, relative) = scope.split(key).filter(|_| !scope.pod_rules().runs_all())?;
-    CALLING_KINDS.iter().find(|kind| relative.starts_with(kind.directory.as_bytes()))
+/// The event for which the objects of a key's kind wait, if they may wait.
+pub fn kind_of(scope: &Scope, key: &[u8]) -> Option<WaitUntil> {
+    let (_, relative) = scope.split(key)?;
+    let is_in = |directory: &str| relative.starts_with(directory.as_bytes());
+    if is_in(VOLUMES) && !scope.has_live_volumes() {
+        // If its claim were deleted or replaced, the standby would release the volume, and destroy the real storage.
+        Some(WaitUntil::Promotion)
+    } else if is_in(CLAIMS) && !scope.has_live_volumes() {
+        // The standby's provisioner would create its own real volume for an unbound claim.
+        Some(WaitUntil::Bound)
+    } else if scope.is_deferred(key) {
+        // The standby's controllers would repeat actions that the primary's controllers perform outside the cluster.
+        Some(WaitUntil::Deferred)
+    } else {
+        let calls_pods = is_in(SERVICES) || is_in(API_SERVICES) || WEBHOOK_DIRECTORIES.into_iter().any(is_in);
+        (calls_pods && !scope.pod_rules().runs_all()).then_some(WaitUntil::BackendRuns)
+    }
 }
 
 fn has_blocked_backend(scope: &Scope, key: &[u8], header: &Header) -> bool {
@@ -112,14 +93,9 @@ pub fn may_wait_in_directory(scope: &Scope, directory: &[u8]) -> bool {
     kind_of(scope, &sample).is_some() || is_entry_point(scope, directory)
 }
 
-fn volume_kind(scope: &Scope, key: &[u8]) -> Option<&'static WaitingKind> {
-    let (_, relative) = scope.split(key).filter(|_| !scope.has_live_volumes())?;
-    KINDS.iter().find(|kind| relative.starts_with(kind.directory.as_bytes()))
-}
-
 /// Whether the primary's object waits. An unreadable object (no header) waits if objects of its kind can.
 pub fn waits(scope: &Scope, key: &[u8], header: Option<&Header>) -> bool {
-    kind_of(scope, key).is_some_and(|kind| match kind.until {
+    kind_of(scope, key).is_some_and(|until| match until {
         WaitUntil::Promotion | WaitUntil::Deferred => true,
         WaitUntil::Bound => !header.is_some_and(Header::is_claim_bound),
         WaitUntil::BackendRuns => header.is_none_or(|header| has_blocked_backend(scope, key, header)),
@@ -139,9 +115,9 @@ pub fn belongs_to_deferred(scope: &Scope, kinds: &Kinds, key: &[u8], header: &He
 
 /// The key of the volume that a claim names, if it names one.
 pub fn volume_of(scope: &Scope, claim: &[u8], header: &Header) -> Option<Bytes> {
-    let (prefix, _) = scope.split(claim)?;
     let is_claim = header.kind == "PersistentVolumeClaim" && !header.bound_to.is_empty();
-    is_claim.then(|| format!("{prefix}{VOLUMES}{}", header.bound_to).into())
+    let (prefix, _) = is_claim.then(|| scope.split(claim))??;
+    Some(format!("{prefix}{VOLUMES}{}", header.bound_to).into())
 }
 
 /// The key of the claim that a volume names, or that of a bound claim itself.
@@ -188,6 +164,15 @@ impl Waiting {
         let [created, changed] = [entry.create_revision, entry.mod_revision].map(StandbyRevision);
         let entry = Entry { hash: hash(&entry.value), created, changed, is_lasting: false };
         self.entries.insert(Bytes::copy_from_slice(key), entry);
+    }
+
+    /// Copies the entry of `earlier` if the stored one has not changed since, and its kind waits. Returns whether it
+    /// did. Otherwise the value must be read.
+    pub fn try_reuse(&mut self, earlier: &Waiting, scope: &Scope, key: &[u8], changed: StandbyRevision) -> bool {
+        let known = earlier.entries.get_key_value(key);
+        let known = known.filter(|(_, entry)| entry.changed == changed && kind_of(scope, key).is_some());
+        self.entries.extend(known.map(|(key, entry)| (key.clone(), Entry { is_lasting: true, ..*entry })));
+        known.is_some()
     }
 
     /// Records a value that was written at this revision of the standby.
@@ -354,6 +339,18 @@ mod tests {
             assert!(waits(directory, "shop", "LoadBalancer") && !waits(directory, "runs", "LoadBalancer"));
         }
         assert!(!waits(SERVICES, "shop", "NodePort"));
+    }
+
+    #[test]
+    fn only_unchanged_entries_of_waiting_kinds_are_reused() {
+        let [volume, dependent] = [&b"/registry/persistentvolumes/a"[..], b"/registry/secrets/apps/a"];
+        let mut earlier = Waiting::default();
+        earlier.put(volume, b"1", StandbyRevision(9));
+        earlier.put(dependent, b"2", StandbyRevision(9));
+        let mut waiting = Waiting::default();
+        let mut reuse = |key, changed| waiting.try_reuse(&earlier, &scope(false), key, StandbyRevision(changed));
+        assert!(!reuse(volume, 10) && !reuse(dependent, 9) && reuse(volume, 9));
+        assert!(waiting.len() == 1 && waiting.get(volume).is_some_and(|it| it.is_lasting && it.has_value(b"1")));
     }
 
     #[test]

@@ -36,7 +36,7 @@ impl Scope {
         if recorded == self.fingerprint() {
             return false;
         }
-        let source = self.fingerprint_source();
+        let source = &self.fingerprint_source;
         let platform_patterns = Vec::from_iter(platform::copied_patterns());
         let mut policies = earlier_policies(&source.config.profiles).into_iter();
         policies.any(|policy| source.with_patterns(&policy, &platform_patterns).to_string() == recorded)
@@ -48,7 +48,7 @@ impl Scope {
         if recorded == self.fingerprint() {
             return false;
         }
-        let source = self.fingerprint_source();
+        let source = &self.fingerprint_source;
         if source.config.workload_clusters {
             // Release 0.6.0 selected fewer of the platform's objects.
             return source.with_patterns(&source.patterns, &[]).to_string() == recorded;
@@ -58,7 +58,7 @@ impl Scope {
 
     /// The ranges that have come into scope with the upgrade.
     pub fn added_ranges(&self) -> Vec<KeyRange> {
-        let beginnings = if !self.fingerprint_source().config.workload_clusters {
+        let beginnings = if !self.copies_workload_clusters() {
             ENDPOINT_DIRECTORIES.to_vec()
         } else if self.excluded_namespaces().iter().any(|name| name == platform::NAMESPACE) {
             platform::copied_patterns().filter_map(|pattern| pattern.split('*').next()).collect()

@@ -5,10 +5,11 @@ use bytes::Bytes;
 
 use crate::etcd::kv::KeyValue;
 use crate::object::encryption::Keyring;
-use crate::object::object_key::ObjectKey;
+use crate::object::object_key::{ObjectKey, split_first};
 use crate::object::{self, Header, Owner};
 use crate::scope::directory::{is_cluster_scoped, keys_omit_group};
 use crate::scope::platform::{Membership, PlatformObjects, is_part_of_global};
+use crate::scope::pods::ALL_WORKLOADS;
 use crate::scope::profiles::Profiles;
 use crate::scope::{Decision, Reason, Scope};
 
@@ -58,10 +59,6 @@ const MANAGED_BY: [(&str, &str); 3] = [
 /// Field manager names of the programs that run the built-in controllers.
 const CONTROLLER_MANAGERS: [&str; 3] = ["kube-controller-manager", "k3s", "kubelite"];
 
-/// Built-in resources whose controllers create dependents.
-const OWNING_RESOURCES: [&str; 7] =
-    ["cronjobs", "daemonsets", "deployments", "jobs", "replicasets", "replicationcontrollers", "statefulsets"];
-
 /// Decides by content whether an object whose key is in scope is synchronized.
 pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) -> Decision<'a> {
     if let Some(rule) = scope.excluded_by_content(key, header) {
@@ -100,7 +97,7 @@ pub fn decide<'a>(scope: &'a Scope, kinds: &Kinds, key: &[u8], header: &Header) 
     if header.deleting && kinds.filtered_owners.contains(key) {
         return Decision::Out(Reason::OwnerIsLocal);
     }
-    let needed = scope.split(key).and_then(|(prefix, _)| Some(format!("{prefix}{}", reference(header)?)));
+    let needed = reference(header).and_then(|relative| Some(format!("{}{relative}", scope.split(key)?.0)));
     if needed.is_some_and(|needed| !scope.in_scope(needed.as_bytes())) && !scope.includes_by_name(key) {
         return Decision::Out(Reason::ReferenceOutOfScope);
     }
@@ -270,10 +267,10 @@ pub fn owners(header: &Header) -> Vec<Owner> {
 /// Whether controllers may create dependents for this object. A copy buffers such objects, to write them with their
 /// dependents.
 pub fn may_own(scope: &Scope, key: &[u8]) -> bool {
-    let Some(object) = scope.object_key(key) else { return false };
-    match object.group {
-        Some(group) => group != "apiextensions.k8s.io" && group != "apiregistration.k8s.io",
-        None => OWNING_RESOURCES.contains(&object.resource),
+    let Some((_, relative)) = scope.split(key) else { return false };
+    match split_first(relative).0 {
+        b"apiextensions.k8s.io" | b"apiregistration.k8s.io" => false,
+        first => first.contains(&b'.') || ALL_WORKLOADS.iter().any(|owner| relative.starts_with(owner.as_bytes())),
     }
 }
 

@@ -32,28 +32,18 @@ pub enum Controller {
     NeverHeld,
 }
 
-/// The operator's patterns, each as `NAMESPACE/LEASE`.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ControllerSettings {
-    run: Vec<String>,
-    hold: Vec<String>,
-}
-
-impl ControllerSettings {
-    pub(super) fn new(config: &ScopeConfig) -> Result<Self, ScopeError> {
-        for patterns in [&config.running_controllers, &config.held_controllers] {
-            if patterns.len() > PATTERNS_MAX {
-                return Err(ScopeError::TooManyControllers(patterns.len()));
-            }
-            if let Some(pattern) = patterns.iter().find(|pattern| !is_pattern(pattern)) {
-                return Err(ScopeError::BadController(pattern.clone()));
-            }
+/// Validates the patterns of `--run-controller` and `--hold-controller`.
+pub(super) fn check_patterns(config: &ScopeConfig) -> Result<(), ScopeError> {
+    for patterns in [&config.running_controllers, &config.held_controllers] {
+        if patterns.len() > PATTERNS_MAX {
+            return Err(ScopeError::TooManyControllers(patterns.len()));
         }
-        if let Some(pattern) = config.held_controllers.iter().find(|pattern| matches_any(&ESSENTIAL, pattern)) {
-            return Err(ScopeError::EssentialController(pattern.clone()));
+        if let Some(pattern) = patterns.iter().find(|pattern| !is_pattern(pattern)) {
+            return Err(ScopeError::BadController(pattern.clone()));
         }
-        Ok(ControllerSettings { run: config.running_controllers.clone(), hold: config.held_controllers.clone() })
     }
+    let essential = config.held_controllers.iter().find(|pattern| matches_any(&ESSENTIAL, pattern));
+    essential.map_or(Ok(()), |pattern| Err(ScopeError::EssentialController(pattern.clone())))
 }
 
 impl Scope {
@@ -67,7 +57,7 @@ impl Scope {
     /// Decides whether a passive standby holds the Lease with this key.
     pub fn controller(&self, key: &[u8]) -> Controller {
         let Some(name) = self.lease_name(key) else { return Controller::NeverHeld };
-        let ControllerSettings { run, hold } = &self.controllers;
+        let ScopeConfig { running_controllers: run, held_controllers: hold, .. } = &self.fingerprint_source.config;
         if matches_any(&ESSENTIAL, name) || self.in_scope(key) {
             Controller::NeverHeld
         } else if matches_any(run, name) {

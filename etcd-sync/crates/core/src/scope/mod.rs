@@ -37,9 +37,7 @@ pub use self::reason::{Decision, Reason};
 use self::fingerprint::FingerprintSource;
 use crate::etcd::kv::{KeyRange, KeyValue};
 use crate::object::Header;
-use crate::object::object_key::ObjectKey;
-use crate::object::object_key::{Parts, resource_of};
-use crate::scope::controllers::ControllerSettings;
+use crate::object::object_key::{ObjectKey, Parts, resource_of};
 use crate::scope::directory::directory_of;
 use crate::scope::pods::{NamespaceOrigins, PodRules};
 use crate::scope::policy::{Line, MatchLevel, Policy};
@@ -82,10 +80,8 @@ pub struct Scope {
     pod_rules: PodRules,
     origins: NamespaceOrigins,
     definitions: definitions::Definitions,
-    controllers: ControllerSettings,
     fingerprint: Fingerprint,
-    fingerprint_source: Arc<FingerprintSource>,
-    absent_rules_file: Option<String>,
+    pub(crate) fingerprint_source: Arc<FingerprintSource>,
 }
 
 impl Scope {
@@ -118,6 +114,7 @@ impl Scope {
 
         let run_setting =
             config.run_namespaces.as_ref().map(|list| pods::patterns("--run-namespace", list)).transpose()?;
+        controllers::check_patterns(config)?;
         let ranges = prefixes.iter().flat_map(Prefix::ranges).collect();
         let is_default = |name: &String| EXCLUDED_NAMESPACES.contains(&name.as_str());
         Ok(Scope {
@@ -138,10 +135,8 @@ impl Scope {
             allowed_readers: pods::reader_patterns(&config.allowed_readers)?,
             origins: NamespaceOrigins::default(),
             definitions: definitions::Definitions::default(),
-            controllers: ControllerSettings::new(config)?,
             fingerprint,
             fingerprint_source: Arc::new(source),
-            absent_rules_file: config.absent_rules_file.clone(),
         })
     }
 
@@ -330,10 +325,6 @@ impl Scope {
     /// order of the rules matters.
     pub fn fingerprint(&self) -> String {
         self.fingerprint.to_string()
-    }
-
-    pub(crate) fn fingerprint_source(&self) -> &FingerprintSource {
-        &self.fingerprint_source
     }
 }
 

@@ -1,7 +1,5 @@
 //! Scope decisions and their reasons.
 
-use std::fmt;
-
 /// Whether a key is synchronized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision<'a> {
@@ -10,12 +8,15 @@ pub enum Decision<'a> {
 }
 
 /// The reason why a key is filtered. `Display` explains it to users.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Reason<'a> {
+    #[error("outside the synchronized prefixes (--prefix, --plain-prefix)")]
     OutsidePrefixes,
     /// The key is an excluded namespace or an object in one.
+    #[error("namespace {0} is excluded (--exclude-namespace)")]
     ExcludedNamespace(&'a str),
     /// A line of the cluster-local policy.
+    #[error("belongs to one cluster ({reason}): {why}")]
     ClusterLocal {
         /// Label of the line, for metrics.
         reason: &'a str,
@@ -23,35 +24,43 @@ pub enum Reason<'a> {
         why: &'a str,
     },
     /// A rule of the operator, as it was given.
+    #[error("excluded by the rule: {0}")]
     Rule(&'a str),
-    /// The key has an etcd lease, and leases cannot be copied.
+    #[error("bound to an etcd lease, which exists in its own cluster only")]
     LeaseBound,
     /// The object's labels show that the local API server writes it (see [`crate::scope::content`]).
+    #[error("written by the local API server itself (see its labels)")]
     RewrittenLocally,
     /// A ConfigMap or Endpoints object that is used as a leader election lock.
+    #[error("a leader election lock; the primary's holder would block the election on the standby")]
     ElectionLock,
-    /// Endpoints or an EndpointSlice that a built-in controller manages.
+    #[error("endpoints that each cluster's controllers manage")]
     ManagedEndpoints,
-    /// Endpoints or an EndpointSlice with the address of a pod.
+    #[error("endpoints with the addresses of pods, which exist in one cluster only")]
     PodAddresses,
-    /// The object belongs to this cluster's installation of the synchronizer.
+    #[error("part of the etcd-sync installation on this cluster")]
     OwnInstallation,
-    /// The object belongs to the platform's cluster `global`, which each site manages for itself.
+    #[error("belongs to the platform's cluster global; each site has its own")]
     GlobalCluster,
     /// `--workload-clusters` finds no cluster for an object in the platform's namespace.
+    #[error("in cpaas-system, and not known to belong to a workload cluster (--workload-clusters)")]
     NoWorkloadCluster,
-    /// A copy of a ClusterServiceVersion, which each cluster's Operator Lifecycle Manager makes and removes.
+    #[error("a copy of a ClusterServiceVersion, which each cluster's OLM makes")]
     CopiedOperator,
-    /// All owners are out of scope, so the standby's garbage collector would delete the object.
+    #[error("all its owners are out of scope; the standby's garbage collector would delete it")]
     OwnerOutOfScope,
     /// Like `OwnerOutOfScope`, but an add-on's profile makes an owner local, or an owner is filtered by its content. The
     /// sweep never deletes an older copy, because that of the owner stays too.
+    #[error("{}", Reason::OwnerOutOfScope)]
     OwnerIsLocal,
     /// The object refers to one that is out of scope. An APIService without its Service blocks namespace deletions, and
     /// an admission policy without its parameters blocks writes.
+    #[error(
+        "it refers to an object that is out of scope (an APIService's Service, or an admission policy \
+         binding's parameters); the standby's API server would refuse requests"
+    )]
     ReferenceOutOfScope,
-    /// The volume's claim is out of scope. The standby would release the volume, and its driver would destroy the
-    /// storage.
+    #[error("a volume whose claim is out of scope; the standby's storage driver would destroy the real one")]
     ClaimOutOfScope,
 }
 
@@ -75,42 +84,6 @@ impl Reason<'_> {
             Reason::OwnerOutOfScope | Reason::OwnerIsLocal => "owner_out_of_scope",
             Reason::ReferenceOutOfScope => "reference_out_of_scope",
             Reason::ClaimOutOfScope => "claim_out_of_scope",
-        }
-    }
-}
-
-impl fmt::Display for Reason<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Reason::OutsidePrefixes => f.write_str("outside the synchronized prefixes (--prefix, --plain-prefix)"),
-            Reason::ExcludedNamespace(name) => write!(f, "namespace {name} is excluded (--exclude-namespace)"),
-            Reason::ClusterLocal { reason, why } => write!(f, "belongs to one cluster ({reason}): {why}"),
-            Reason::Rule(rule) => write!(f, "excluded by the rule: {rule}"),
-            Reason::LeaseBound => f.write_str("bound to an etcd lease, which exists in its own cluster only"),
-            Reason::RewrittenLocally => f.write_str("written by the local API server itself (see its labels)"),
-            Reason::ElectionLock => {
-                f.write_str("a leader election lock; the primary's holder would block the election on the standby")
-            }
-            Reason::ManagedEndpoints => f.write_str("endpoints that each cluster's controllers manage"),
-            Reason::PodAddresses => {
-                f.write_str("endpoints with the addresses of pods, which exist in one cluster only")
-            }
-            Reason::OwnInstallation => f.write_str("part of the etcd-sync installation on this cluster"),
-            Reason::GlobalCluster => f.write_str("belongs to the platform's cluster global; each site has its own"),
-            Reason::NoWorkloadCluster => {
-                f.write_str("in cpaas-system, and not known to belong to a workload cluster (--workload-clusters)")
-            }
-            Reason::CopiedOperator => f.write_str("a copy of a ClusterServiceVersion, which each cluster's OLM makes"),
-            Reason::OwnerOutOfScope | Reason::OwnerIsLocal => {
-                f.write_str("all its owners are out of scope; the standby's garbage collector would delete it")
-            }
-            Reason::ReferenceOutOfScope => f.write_str(
-                "it refers to an object that is out of scope (an APIService's Service, or an admission policy \
-                 binding's parameters); the standby's API server would refuse requests",
-            ),
-            Reason::ClaimOutOfScope => f.write_str(
-                "a volume whose claim is out of scope; the standby's storage driver would destroy the real one",
-            ),
         }
     }
 }

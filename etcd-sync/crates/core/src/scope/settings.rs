@@ -71,7 +71,7 @@ impl Scope {
 
     /// Path of the configured rules file, if it does not exist.
     pub fn absent_rules_file(&self) -> Option<&str> {
-        self.absent_rules_file.as_deref()
+        self.fingerprint_source.config.absent_rules_file.as_deref()
     }
 
     /// Whether the cluster-local policy matches a key, even if its namespace is also excluded.

@@ -42,7 +42,7 @@ impl Guards<'_> {
 
     async fn may_wait_among(&self, scope: &Scope, mut found: Vec<KeyValue>) -> Result<Vec<KeyValue>, Error> {
         let Guards { etcd, encryption, .. } = self;
-        let until = |key: &[u8]| kind_of(scope, key).map(|kind| kind.until).filter(|until| *until != WaitUntil::Bound);
+        let until = |key: &[u8]| kind_of(scope, key).filter(|until| *until != WaitUntil::Bound);
         found.retain(|kv| scope.in_scope(&kv.key) && until(&kv.key).is_some());
         let by_value = found.extract_if(.., |kv| until(&kv.key) == Some(WaitUntil::BackendRuns)).map(|kv| kv.key);
         let values = get_objects(etcd, encryption, by_value.collect()).await?;
@@ -152,7 +152,7 @@ impl Guards<'_> {
 
     /// The writes after which an attacher can detach these volumes without their PersistentVolumes.
     async fn inline_volumes(&self, scope: &Scope, hidden: &[Bytes]) -> Result<Vec<Change>, Error> {
-        let is_volume = |key: &&Bytes| kind_of(scope, key).is_some_and(|kind| kind.until == WaitUntil::Promotion);
+        let is_volume = |key: &&Bytes| kind_of(scope, key) == Some(WaitUntil::Promotion);
         let hidden: HashSet<&Bytes> = hidden.iter().filter(is_volume).collect();
         if hidden.is_empty() {
             return Ok(Vec::new());

@@ -7,7 +7,7 @@ use etcd_sync_core::link::approval::Losses;
 use etcd_sync_core::object::object_key::resource_of;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
+use etcd_sync_core::scope::content::{crd_name, namespace_key};
 
 use crate::refusal::SessionRefusal;
 
@@ -99,19 +99,9 @@ pub fn directory_of<'a>(scope: &Scope, key: &'a [u8]) -> Option<&'a [u8]> {
 
 /// The directory of a CRD's objects, or `None` if the key is not a CRD.
 pub fn crd_objects_directory(scope: &Scope, key: &[u8]) -> Option<Bytes> {
-    let (prefix, relative) = scope.split(key)?;
-    let name = std::str::from_utf8(relative.strip_prefix(CRDS.as_bytes())?).ok()?;
-    let (plural, group) = name.split_once('.')?;
+    let (prefix, _) = scope.split(key)?;
+    let (plural, group) = crd_name(scope, key)?.split_once('.')?;
     Some(format!("{prefix}{group}/{plural}/").into())
-}
-
-/// The key of an object's Namespace.
-fn namespace_key(scope: &Scope, key: &[u8]) -> Option<Vec<u8>> {
-    let (prefix, relative) = scope.split(key)?;
-    let namespace = etcd_sync_core::object::object_key::namespace_of(relative)?;
-    // A Namespace does not contain itself.
-    (relative.strip_prefix(NAMESPACES.as_bytes()) != Some(namespace))
-        .then(|| [prefix.as_bytes(), NAMESPACES.as_bytes(), namespace].concat())
 }
 
 /// The standby's objects in a Namespace, or of a CRD, that is being deleted.

@@ -80,7 +80,7 @@ pub(super) struct Copying {
     walk: Walk,
     /// The primary's watch has been established. The copy cannot end before that. Pages can be read earlier, because no
     /// page is older than the watch's start revision.
-    is_watching: bool,
+    pub(super) is_watching: bool,
     pending: PendingChanges,
     overlay: Overlay,
     reading: Reading,
@@ -153,11 +153,6 @@ impl Copying {
     /// Whether there is room for more events of the primary.
     pub(super) fn wants_events(&self) -> bool {
         self.pending.has_room()
-    }
-
-    /// Records that the primary's watch is established, initially or after a failure.
-    pub(super) fn on_opened(&mut self) {
-        self.is_watching = true;
     }
 
     /// Queues the primary's events until the earlier pages are written.
@@ -310,7 +305,7 @@ impl Copying {
     /// Moves a live, synchronized, surplus volume to the waiting objects until the sweep handles it. If it were live
     /// when its claim is deleted, the standby's driver would destroy storage that may be in use.
     fn move_volume_to_waiting(&mut self, shared: &mut Shared, standby: &KeyValue) {
-        let is_volume = kind_of(&shared.ctx.scope, &standby.key).is_some_and(|kind| kind.until == WaitUntil::Promotion);
+        let is_volume = kind_of(&shared.ctx.scope, &standby.key) == Some(WaitUntil::Promotion);
         if is_volume && shared.standby.is_synchronized(&shared.ctx, None, standby) {
             shared.losses.on_moved_to_waiting(&standby.key);
             self.enqueue_waiting(standby, LiveAction::Delete);

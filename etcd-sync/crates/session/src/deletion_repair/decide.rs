@@ -43,7 +43,10 @@ impl DeletionRepair {
             }
             let owner_keys =
                 owners.iter().flat_map(|owner| repair.schema.kinds.keys_of(&repair.ctx.scope, owner, &key));
-            let is_new = |owner: &Bytes| putting.contains(owner) || self.was_just_recreated(owner, repair.ctx.now.ms);
+            // The garbage collector may not have seen such an owner yet.
+            let is_new = |owner: &Bytes| {
+                putting.contains(owner) || self.history.was_repaired_within(owner, GENERATION_MS, repair.ctx.now.ms)
+            };
             let needs_delay = |owner: &Bytes| owned.contains(owner) && is_new(owner);
             if owner_keys.into_iter().any(|owner| waiting.contains(&owner) || needs_delay(&owner)) {
                 let due = repair.ctx.now.ms + GENERATION_MS;

@@ -80,11 +80,6 @@ impl DeletionRepair {
         self.history.pause_ms(key, DamageKind::Deleted, now_ms)
     }
 
-    /// Whether a key was recreated so recently that the garbage collector may not have seen it.
-    fn was_just_recreated(&self, key: &Bytes, now_ms: u64) -> bool {
-        self.history.was_repaired_within(key, GENERATION_MS, now_ms)
-    }
-
     /// Number of recent repairs of a key.
     pub(super) fn repair_count(&self, key: &Bytes, now_ms: u64) -> u32 {
         self.history.recent_repair_count(key, now_ms)

@@ -10,7 +10,7 @@ impl Session {
     /// The revision that the standby's watch has reached. `None` unless the session is streaming.
     pub fn watched_revision(&self) -> Option<StandbyRevision> {
         match &self.stage {
-            Stage::Streaming(streaming) => Some(streaming.watched_revision()),
+            Stage::Streaming(streaming) => Some(streaming.tracker.seen()),
             _ => None,
         }
     }

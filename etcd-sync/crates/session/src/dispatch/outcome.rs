@@ -32,7 +32,7 @@ impl Session {
         shared.standby.origins.commit_log.release(id, Some(revision));
         shared.out.stats.transactions += 1;
         if let Stage::Sweeping(sweeping) = &mut self.stage {
-            sweeping.on_committed(&shared.ctx.scope, &shared.standby, flight.writes(), revision);
+            sweeping.live.on_applied(&shared.ctx.scope, &shared.standby, flight.writes(), revision);
         }
         match flight {
             PendingCommit::Puts(puts) => {
@@ -124,7 +124,7 @@ impl Session {
                 self.shared.pipeline.in_flight.insert(id, flight);
                 self.shared.out.read_checkpoint(&self.shared.ctx, id);
             }
-            (flight, stage) => debug_assert!(false, "{flight:?} failed while {}", stage.name()),
+            (flight, _) => debug_assert!(false, "{flight:?} failed in another stage"),
         }
     }
 
@@ -164,7 +164,7 @@ impl Session {
             (Stage::Opening { needs_plan: false, .. }, _) => NextStage::Copy,
             (Stage::Opening { needs_plan: true, .. }, _) => NextStage::Plan,
             (Stage::Sweeping(sweeping), Phase::Streaming) => {
-                NextStage::Stream { audit_due: sweeping.is_audit_due(), watching: sweeping.watches_standby() }
+                NextStage::Stream { audit_due: sweeping.findings.audit_due, watching: sweeping.watches_standby() }
             }
             _ => NextStage::Stay,
         };

@@ -59,8 +59,8 @@ impl Session {
                 Ok(())
             }
             (Stage::Streaming(streaming), ReadFor::Brake(query)) => streaming.brake.on_read(shared, query, result),
-            (stage, purpose) => {
-                debug_assert!(false, "{purpose:?} while {}", stage.name());
+            (_, purpose) => {
+                debug_assert!(false, "{purpose:?} was answered in another stage");
                 Ok(())
             }
         }

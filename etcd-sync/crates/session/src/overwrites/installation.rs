@@ -6,7 +6,6 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::fmt;
 
 use common_text::UnixMs;
 use etcd_sync_core::etcd::kv::KeyValue;
@@ -49,27 +48,16 @@ const IDLE_PERCENT_MAX: u64 = 2;
 const OWN_OBJECTS_MIN: u64 = 10;
 
 /// The reason why a Kubernetes standby does not count as newly installed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotNew {
-    /// The standby is not younger than the primary, and the primary does not show clearly more use.
+    #[error("it is neither younger nor clearly less used than the primary")]
     NotYounger,
-    /// Many objects were created or changed after the installation.
+    #[error("many of its objects were created or changed after its installation")]
     ChangedLater,
-    /// Many objects are not on the primary.
+    #[error("it has many objects that the primary lacks")]
     OwnObjects,
-    /// Many objects were edited.
+    #[error("many of its objects were edited")]
     Rewritten,
-}
-
-impl fmt::Display for NotNew {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            NotNew::NotYounger => "it is neither younger nor clearly less used than the primary",
-            NotNew::ChangedLater => "many of its objects were created or changed after its installation",
-            NotNew::OwnObjects => "it has many objects that the primary lacks",
-            NotNew::Rewritten => "many of its objects were edited",
-        })
-    }
 }
 
 /// Collects the evidence, one object of the standby at a time.

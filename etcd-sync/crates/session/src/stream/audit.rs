@@ -28,7 +28,8 @@ pub(crate) struct Audit {
 /// Schedule of the next audit.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
-    wanted: bool,
+    /// An audit starts as soon as the minimum interval allows.
+    pub(super) wanted: bool,
     began_ms: Option<u64>,
 }
 
@@ -45,11 +46,6 @@ impl Streaming {
         let options = WalkOptions { keys_only: true, ..WalkOptions::new(Side::Primary) };
         let walk = Walk::new(&standby.ranges(&ctx.scope), options);
         self.audit = Some(Audit { walk, revision: standby.checkpoint.revision, compared: 0, missed: 0 });
-    }
-
-    /// Requests an audit. It starts as soon as the minimum interval allows.
-    pub(super) fn request_audit(&mut self) {
-        self.audits.wanted = true;
     }
 
     /// Whether an audit is running or requested.
@@ -73,28 +69,24 @@ impl Streaming {
         let Ok(Some(mut chunk)) = take_unfiltered_page(&mut audit.walk, ticket, result) else { return Ok(()) };
         let is_copied = |key: &[u8]| !ctx.scope.depends_on_membership(key) || platform.is_workload(key);
         chunk.lead.retain(|kv| ctx.scope.decide_kv(kv) == Decision::InScope && is_copied(&kv.key));
-        chunk.follow.iter().for_each(|kv| self.brake.record_resource(&ctx.scope, &kv.key));
+        chunk.follow.iter().for_each(|kv| self.brake.counted.record_resource(&ctx.scope, &kv.key));
+        audit.compared += chunk.lead.len() as u64;
         for joined in join(chunk) {
             match joined {
-                Joined::Lead(kv) if state.waiting.contains(&kv.key) => audit.compared += 1,
                 // Finished Jobs are not missed. Neither are newer keys, which the watch delivers.
-                Joined::Lead(kv) if state.finished.contains_key(&kv.key) => audit.compared += 1,
+                Joined::Lead(kv) if state.waiting.contains(&kv.key) || state.finished.contains_key(&kv.key) => {}
                 Joined::Lead(kv) if PrimaryRevision(kv.mod_revision) <= audit.revision => {
-                    audit.compared += 1;
                     audit.missed += 1;
                     self.deletion_repair.add_lost(&kv.key, ctx.now.ms)?;
                 }
-                Joined::Both(kv, standby) => {
-                    audit.compared += 1;
-                    // The key is listed as local, so another client has probably recreated it.
+                // The key is listed as local, so another client has probably recreated it.
+                Joined::Both(kv, _)
                     if PrimaryRevision(kv.mod_revision) <= state.checkpoint.revision
-                        && state.ledger.contains(&standby.key)
-                    {
-                        self.deletion_repair.add_lost(&standby.key, ctx.now.ms)?;
-                    }
+                        && state.ledger.contains(&kv.key) =>
+                {
+                    self.deletion_repair.add_lost(&kv.key, ctx.now.ms)?;
                 }
-                Joined::Lead(_) => audit.compared += 1,
-                Joined::Follow(_) => {}
+                Joined::Lead(_) | Joined::Both(..) | Joined::Follow(_) => {}
             }
         }
         Ok(())
@@ -115,7 +107,7 @@ impl Streaming {
                 let Audit { compared, missed, .. } = *audit;
                 out.note(Note::Audited { compared, missed });
                 self.audit = None;
-                self.brake.on_audited();
+                self.brake.counted.resources_known = true;
                 return;
             }
             if self.deletion_repair.len() >= PENDING_REPAIRS_MAX {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
-use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue, successor};
+use etcd_sync_core::etcd::kv::{Event, KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Compare, Page, ReadRange};
 use etcd_sync_core::link::foreign::{DamageKind, classify_damage, header};
 use etcd_sync_core::link::ledger::Ledger;
@@ -22,7 +22,7 @@ use crate::flight::Purpose;
 use crate::foreign::RepairHandler;
 use crate::output::{Output, ReadFor};
 use crate::standby::StandbyState;
-use crate::{Note, ReadFailure};
+use crate::{Note, ReadFailure, RepairSchedule};
 
 /// Dependents that controllers name after their owner and a hash of its template.
 /// Source: pkg/controller/deployment/sync.go, pkg/controller/history/controller_history.go.
@@ -35,10 +35,8 @@ const PAUSE_MAX_MS: u64 = 60_000;
 /// Maximum number of dependents that wait for a check.
 const SUSPECTS_MAX: usize = 10_000;
 
-/// A dependent is kept once it has been deleted this many times within `FORGET_AFTER_MS`. The count is per key, so it
-/// starts from zero for each rollout.
+/// A dependent is kept after this many recent deletions. The count is per key, so it starts from zero for each rollout.
 const DELETIONS_PER_KEY_MAX: u32 = 3;
-const FORGET_AFTER_MS: u64 = 10 * 60_000;
 
 /// Dependents per read.
 const PAGE: i64 = 100;
@@ -50,7 +48,7 @@ pub(crate) struct SurplusDependents {
     suspects: BTreeMap<Bytes, Suspect>,
     next_due_ms: u64,
     /// Recent deletions, by key.
-    deletions: HashMap<Bytes, DeletionCount>,
+    deletions: RepairSchedule,
     family: Option<Family>,
 }
 
@@ -58,12 +56,6 @@ pub(crate) struct SurplusDependents {
 struct Suspect {
     due_ms: u64,
     pause_ms: u64,
-}
-
-#[derive(Clone, Copy, Debug, Default)]
-struct DeletionCount {
-    times: u32,
-    last_ms: u64,
 }
 
 /// All dependents of one owner, on both sides.
@@ -144,7 +136,7 @@ impl SurplusDependents {
     ) {
         let Some(family) = &mut self.family else { return };
         family.reads_due -= 1;
-        let (side, range, Page { kvs, more, .. }) = match (of, result) {
+        let (side, range, page) = match (of, result) {
             (None, Ok(page)) => return self.on_suspect(repair, page.kvs.into_iter().next()),
             (Some((side, range)), Ok(page)) => (side, range, page),
             (_, Err(_)) => {
@@ -153,9 +145,9 @@ impl SurplusDependents {
                 return;
             }
         };
-        if let (true, Some(last)) = (more, kvs.last()) {
+        if let Some(rest) = page.rest(range) {
             family.reads_due += 1;
-            read(repair.ctx, repair.out, side, range.from(successor(&last.key)));
+            read(repair.ctx, repair.out, side, rest);
         }
         let is_of_family = |kv: &KeyValue| {
             let uid = header(&repair.ctx.config.keyring, &kv.key, &kv.value)
@@ -163,7 +155,7 @@ impl SurplusDependents {
                 .map(|owner| owner.uid);
             repair.ctx.scope.decide_kv(kv) == Decision::InScope && uid.as_ref() == Some(&family.owner)
         };
-        let kvs: Vec<KeyValue> = kvs.into_iter().filter(is_of_family).collect();
+        let kvs: Vec<KeyValue> = page.kvs.into_iter().filter(is_of_family).collect();
         family.found.get_mut(side).extend(kvs);
     }
 
@@ -177,9 +169,8 @@ impl SurplusDependents {
             return;
         };
         let owners = repair.schema.kinds.keys_of(&repair.ctx.scope, &owner, &family.suspect);
-        let times =
-            self.deletions.get(&family.suspect).filter(|done| repair.ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
-        let is_contested = times.is_some_and(|done| done.times >= DELETIONS_PER_KEY_MAX);
+        let is_contested =
+            self.deletions.recent_repair_count(&family.suspect, repair.ctx.now.ms) >= DELETIONS_PER_KEY_MAX;
         // A dependent of a local owner is never surplus.
         if is_contested || owners.iter().any(|key| repair.standby.ledger.contains(key)) {
             if is_contested {
@@ -204,10 +195,8 @@ impl SurplusDependents {
         if changes.writes.is_empty() {
             return None;
         }
-        self.deletions.retain(|_, done| ctx.now.ms < done.last_ms + FORGET_AFTER_MS);
         for write in changes.writes.iter().filter(|write| matches!(write, Write::Delete { .. })) {
-            let done = self.deletions.entry(Bytes::copy_from_slice(write.key())).or_default();
-            *done = DeletionCount { times: done.times + 1, last_ms: ctx.now.ms };
+            self.deletions.record(write.key(), ctx.now.ms);
         }
         Some(changes)
     }

@@ -37,9 +37,9 @@ use crate::standby::{StandbyState, wait};
 use crate::{Ended, Note, QUEUED_EVENTS_MAX, SessionRefusal, Stats};
 
 /// State of the streaming stage, which watches both clusters.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Streaming {
-    tracker: Tracker,
+    pub(super) tracker: Tracker,
     pub(super) deletion_repair: DeletionRepair,
     audit: Option<Audit>,
     audits: Schedule,
@@ -78,17 +78,8 @@ impl Streaming {
             dependents: SurplusDependents::new(&shared.ctx, &shared.standby.ledger),
             tracker: Tracker::new(shared.standby.checkpoint.seen),
             deletion_repair,
-            audit: None,
-            audits: Schedule::default(),
-            deferred: None,
-            resumed_at: PrimaryRevision::ZERO,
-            witness_is_last: false,
             start_revision: shared.pipeline.last_commit_revision,
-            is_after_copy: false,
-            is_checkpoint_requested: false,
-            drained_ms: 0,
-            moved_ms: 0,
-            backlog: None,
+            ..Streaming::default()
         }
     }
 
@@ -158,11 +149,6 @@ impl Streaming {
             || self.name_conflicts.is_clearing()
     }
 
-    /// The revision up to which the standby's watch has delivered all events.
-    pub(super) fn watched_revision(&self) -> StandbyRevision {
-        self.tracker.seen()
-    }
-
     /// Whether no batch is deferred.
     pub(super) fn is_idle(&self) -> bool {
         self.deferred.is_none()
@@ -177,7 +163,7 @@ impl Streaming {
         let scope = Arc::clone(&shared.ctx.scope);
         let committed = shared.pipeline.last_commit_revision;
         let deletions = self.redelivered_deletions(&events);
-        self.brake.on_events_begin(&shared.ctx);
+        self.brake.counted.window.expire(shared.ctx.now.ms, &scope);
         for event in events {
             let revision = event.revision();
             let decision = decide(&scope, &event);
@@ -245,11 +231,7 @@ impl Streaming {
         // set again.
         let is_recent = |event: &&Event| StandbyRevision(event.revision()) >= shared.pipeline.last_commit_revision;
         for event in events.iter().filter(|event| *event.key() == keys.role).filter(is_recent) {
-            let role = match event {
-                Event::Put(kv) => Some(&kv.value[..]),
-                Event::Delete { .. } => None,
-            };
-            if let Some(found) = other_role(role) {
+            if let Some(found) = other_role(event.value()) {
                 return Err(Ended::Fenced(Fenced::Role { found }));
             }
         }
@@ -271,7 +253,7 @@ impl Streaming {
         let own = &shared.ctx.fence.leader_key;
         let joined = |event: &Event| matches!(event, Event::Put(kv) if kv.key.starts_with(prefix) && kv.create_revision == kv.mod_revision);
         if events.iter().any(|event| joined(event) && event.key() != own) {
-            self.request_audit();
+            self.audits.wanted = true;
         }
         shared.standby.check_limits()
     }
@@ -301,11 +283,6 @@ impl Streaming {
         let times = self.deletion_repair.repair_count(&change.key, repair.ctx.now.ms);
         repair.on_foreign_deletion(&change.key, change.revision, times);
         self.deletion_repair.add_lost(&change.key, repair.ctx.now.ms)
-    }
-
-    /// Records that the standby's watch has delivered all events up to `revision`.
-    pub(super) fn on_standby_progress(&mut self, revision: StandbyRevision) {
-        self.tracker.progress(revision);
     }
 
     /// The revision of each key's last deletion among the events up to the checkpoint.

@@ -106,10 +106,7 @@ impl Streaming {
         let witness = match (batch.offset, last_event, batch.last.take()) {
             (0, Some(last), _) => Some(last.clone()),
             (_, _, Some((revision, write))) => {
-                let value = match &write {
-                    Write::Put { value, .. } | Write::Wait { value, .. } => Some(&value[..]),
-                    Write::Delete { .. } | Write::DeleteLive { .. } | Write::DeleteWaiting { .. } => None,
-                };
+                let value = write.value().map(|value| &value[..]);
                 Witness::new(write.key(), revision, value, true).or_else(|| previous_witness(ahead))
             }
             _ => ahead.witness.clone(),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, successor};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
-use etcd_sync_core::link::provenance::{HistoryRead, OriginLookup, is_own_revision};
+use etcd_sync_core::link::provenance::{HistoryRead, OriginLookup};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::revision::StandbyRevision;
 
@@ -35,7 +35,7 @@ impl Sweeping {
             result.iter().flat_map(|page| &page.kvs).map(|kv| StandbyRevision(kv.mod_revision)).collect();
         for mut lookup in self.lookups.remove(read).unwrap_or_default() {
             match (read, found.first()) {
-                (HistoryRead::Marks(revision), _) if is_own_revision(*revision, &found) => {
+                (HistoryRead::Marks(revision), _) if found.contains(revision) => {
                     self.on_synchronized(shared, lookup);
                     continue;
                 }

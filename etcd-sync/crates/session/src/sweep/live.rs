@@ -14,7 +14,7 @@ use crate::standby::StandbyState;
 
 /// Live keys of kinds whose objects may wait.
 #[derive(Debug, Default)]
-pub(super) struct LiveKeys {
+pub(crate) struct LiveKeys {
     /// The standby's keys that the primary also has, or for which a change is queued.
     non_surplus: BTreeMap<Bytes, KeyValue>,
     /// Keys that have gained a waiting value.
@@ -33,7 +33,7 @@ impl LiveKeys {
     }
 
     /// Handles applied writes. Must be called before `standby` is updated for them.
-    pub(super) fn on_applied(
+    pub(crate) fn on_applied(
         &mut self,
         scope: &Scope,
         standby: &StandbyState,

@@ -54,7 +54,7 @@ impl Tally {
 
     /// Whether the discard moves a live object. Claims and webhooks are left to the copy, because their values decide.
     pub fn must_wait(&self, ClassifiedKey { class, key, old, .. }: &ClassifiedKey) -> bool {
-        let until = kind_of(&self.scope, key).map(|kind| kind.until);
+        let until = kind_of(&self.scope, key);
         old.is_some()
             && !matches!(class, KeyClass::KeptLocal | KeyClass::NeverActivated | KeyClass::Dependent)
             && matches!(until, Some(WaitUntil::Promotion | WaitUntil::Deferred))

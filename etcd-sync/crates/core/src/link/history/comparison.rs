@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::record::{Changed, Created, HistoryRecord};
+use super::record::{HistoryRecord, Sample};
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::link::witness::content_hash;
 use crate::revision::{PrimaryRevision, StandbyRevision};
@@ -69,9 +69,8 @@ pub fn compare_with_record(record: &HistoryRecord, observed: &ObservedKeys) -> H
             record_match(entry.revision, entry.standby_revision);
         } else if PrimaryRevision(now.mod_revision) <= record.revision {
             let key = entry.key.clone();
-            let found = now.mod_revision;
-            let recorded = record.revision;
-            return HistoryComparison::Different(KeyConflict::Changed { key, found, recorded: recorded.get() });
+            let recorded = record.revision.get();
+            return HistoryComparison::Different(KeyConflict::Changed { key, found: now.mod_revision, recorded });
         }
     }
     for entry in &record.created {
@@ -80,9 +79,8 @@ pub fn compare_with_record(record: &HistoryRecord, observed: &ObservedKeys) -> H
             record_match(entry.revision, entry.standby_revision);
         } else if PrimaryRevision(now.create_revision) <= record.revision {
             let key = entry.key.clone();
-            let found = now.create_revision;
-            let recorded = entry.revision;
-            return HistoryComparison::Different(KeyConflict::Created { key, found, recorded: recorded.get() });
+            let recorded = entry.revision.get();
+            return HistoryComparison::Different(KeyConflict::Created { key, found: now.create_revision, recorded });
         }
     }
     match revision {
@@ -92,14 +90,14 @@ pub fn compare_with_record(record: &HistoryRecord, observed: &ObservedKeys) -> H
 }
 
 /// The recorded keys that are unchanged on the primary.
-pub fn unchanged_keys(record: &HistoryRecord, observed: &ObservedKeys) -> (Vec<Changed>, Vec<Created>) {
+pub fn unchanged_keys(record: &HistoryRecord, observed: &ObservedKeys) -> (Vec<Sample>, Vec<Sample>) {
     let found = |key: &str| observed.get(key).and_then(Option::as_ref);
-    let is_unchanged = |entry: &&Changed| {
+    let is_unchanged = |entry: &&Sample| {
         found(&entry.key)
             .is_some_and(|now| PrimaryRevision(now.mod_revision) == entry.revision && now.hash == entry.hash)
     };
     let is_same_object =
-        |entry: &&Created| found(&entry.key).is_some_and(|now| PrimaryRevision(now.create_revision) == entry.revision);
+        |entry: &&Sample| found(&entry.key).is_some_and(|now| PrimaryRevision(now.create_revision) == entry.revision);
     let changed = record.changed.iter().filter(is_unchanged).cloned().collect();
     (changed, record.created.iter().filter(is_same_object).cloned().collect())
 }
@@ -111,13 +109,16 @@ mod tests {
     use common_text::UnixMs;
 
     fn record() -> HistoryRecord {
-        let changed = |key: &str, revision, standby_revision| Changed {
+        let changed = |key: &str, revision, standby_revision| Sample {
             key: key.into(),
             revision,
             hash: content_hash(key.as_bytes()),
             standby_revision,
         };
-        let created = |key: &str, revision, standby_revision| Created { key: key.into(), revision, standby_revision };
+        let created = |key, revision, standby_revision| Sample {
+            hash: String::new(),
+            ..changed(key, revision, standby_revision)
+        };
         HistoryRecord {
             format: HistoryRecord::FORMAT,
             primary: ClusterId(0xc1),

@@ -13,6 +13,6 @@ pub use self::comparison::{
 };
 pub use self::raft::{Contradiction, Observer, RaftMark};
 pub use self::recent::Recent;
-pub use self::record::{Changed, Created, HistoryRecord};
+pub use self::record::{HistoryRecord, Sample};
 pub use super::witness::{Witness, content_hash};
 pub use crate::etcd::raft::{RaftReading, RaftStatus};

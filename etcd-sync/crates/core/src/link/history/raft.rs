@@ -21,30 +21,16 @@ pub struct RaftMark {
 }
 
 /// How a reading contradicts a mark.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Contradiction {
-    /// The revision is below one that was seen.
+    #[error("its revision went back from {seen} to {now}")]
     RevisionBack { now: Revision, seen: Revision },
-    /// The applied index is below one that was seen.
+    #[error("its Raft log went back from entry {seen} to {now}")]
     IndexBack { now: u64, seen: u64 },
     /// The applied index minus the revision was at least `seen`, and is at most `now`.
+    #[error("its Raft log differs from the recorded one (applied index minus revision fell from {seen} to {now})")]
     DistanceFell { now: i64, seen: i64 },
-}
-
-impl std::fmt::Display for Contradiction {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Contradiction::RevisionBack { now, seen } => {
-                write!(f, "its revision went back from {seen} to {now}")
-            }
-            Contradiction::IndexBack { now, seen } => write!(f, "its Raft log went back from entry {seen} to {now}"),
-            Contradiction::DistanceFell { now, seen } => write!(
-                f,
-                "its Raft log differs from the recorded one (applied index minus revision fell from {seen} to {now})"
-            ),
-        }
-    }
 }
 
 impl RaftMark {

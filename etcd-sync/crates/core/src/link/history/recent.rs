@@ -1,7 +1,7 @@
 //! A sample of recently changed and created keys. It is spread over time, so that some of the keys are likely to stay
 //! unchanged during an outage of the link.
 
-use super::record::{Changed, Created};
+use super::record::Sample;
 use crate::etcd::kv::{KeyValue, Revision};
 use crate::link::witness::{content_hash, witness_key};
 use crate::revision::{PrimaryRevision, StandbyRevision};
@@ -15,8 +15,8 @@ const SAMPLE_INTERVAL_MS: u64 = 1_000;
 /// The changed and the created keys of one history, exact as of the newest recorded change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recent {
-    changed: Vec<Timed<Changed>>,
-    created: Vec<Timed<Created>>,
+    changed: Vec<Timed>,
+    created: Vec<Timed>,
     /// Revision of the newest recorded change.
     newest: PrimaryRevision,
     version: u64,
@@ -24,45 +24,20 @@ pub struct Recent {
 
 /// An entry and its arrival time on the session's clock. Lists have the newest entry first.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Timed<T> {
-    entry: T,
+struct Timed {
+    entry: Sample,
     at_ms: u64,
-}
-
-trait Entry {
-    fn key(&self) -> &str;
-    fn revision(&self) -> PrimaryRevision;
-}
-
-impl Entry for Changed {
-    fn key(&self) -> &str {
-        &self.key
-    }
-
-    fn revision(&self) -> PrimaryRevision {
-        self.revision
-    }
-}
-
-impl Entry for Created {
-    fn key(&self) -> &str {
-        &self.key
-    }
-
-    fn revision(&self) -> PrimaryRevision {
-        self.revision
-    }
 }
 
 impl Recent {
     /// Continues from the stored lists.
-    pub fn resume(changed: Vec<Changed>, created: Vec<Created>, now_ms: u64) -> Self {
+    pub fn resume(changed: Vec<Sample>, created: Vec<Sample>, now_ms: u64) -> Self {
         let newest = changed.iter().map(|entry| entry.revision).max().unwrap_or(PrimaryRevision::ZERO);
         Recent { changed: timed(changed, now_ms), created: timed(created, now_ms), newest, version: 0 }
     }
 
     /// Both lists, without the entries that are newer than `revision`.
-    pub fn lists(&self, revision: PrimaryRevision) -> (Vec<Changed>, Vec<Created>) {
+    pub fn lists(&self, revision: PrimaryRevision) -> (Vec<Sample>, Vec<Sample>) {
         (up_to(&self.changed, revision), up_to(&self.created, revision))
     }
 
@@ -139,27 +114,28 @@ impl Recent {
     }
 }
 
-fn changed(kv: &KeyValue, standby_revision: StandbyRevision) -> Option<Changed> {
+fn changed(kv: &KeyValue, standby_revision: StandbyRevision) -> Option<Sample> {
     let key = witness_key(&kv.key)?;
-    Some(Changed { key, revision: PrimaryRevision(kv.mod_revision), hash: content_hash(&kv.value), standby_revision })
+    Some(Sample { key, revision: PrimaryRevision(kv.mod_revision), hash: content_hash(&kv.value), standby_revision })
 }
 
-fn created(kv: &KeyValue, standby_revision: StandbyRevision) -> Option<Created> {
-    Some(Created { key: witness_key(&kv.key)?, revision: PrimaryRevision(kv.create_revision), standby_revision })
+fn created(kv: &KeyValue, standby_revision: StandbyRevision) -> Option<Sample> {
+    let key = witness_key(&kv.key)?;
+    Some(Sample { key, revision: PrimaryRevision(kv.create_revision), hash: String::new(), standby_revision })
 }
 
-fn timed<T>(entries: Vec<T>, at_ms: u64) -> Vec<Timed<T>> {
+fn timed(entries: Vec<Sample>, at_ms: u64) -> Vec<Timed> {
     entries.into_iter().map(|entry| Timed { entry, at_ms }).collect()
 }
 
-fn up_to<T: Entry + Clone>(list: &[Timed<T>], revision: PrimaryRevision) -> Vec<T> {
-    list.iter().map(|timed| &timed.entry).filter(|entry| entry.revision() <= revision).cloned().collect()
+fn up_to(list: &[Timed], revision: PrimaryRevision) -> Vec<Sample> {
+    list.iter().map(|timed| &timed.entry).filter(|entry| entry.revision <= revision).cloned().collect()
 }
 
 /// Inserts an entry in revision order. If the list is full, evicts the entry with the smallest ratio of the time
 /// between its two neighbours to its own age. The remaining entries are then spread over minutes, hours and days.
-fn add<T: Entry>(list: &mut Vec<Timed<T>>, entry: T, now_ms: u64) {
-    let index = list.partition_point(|timed| timed.entry.revision() > entry.revision());
+fn add(list: &mut Vec<Timed>, entry: Sample, now_ms: u64) {
+    let index = list.partition_point(|timed| timed.entry.revision > entry.revision);
     list.insert(index, Timed { entry, at_ms: now_ms });
     if list.len() <= ENTRIES_MAX {
         return;
@@ -175,13 +151,13 @@ fn add<T: Entry>(list: &mut Vec<Timed<T>>, entry: T, now_ms: u64) {
 }
 
 /// Whether an entry of that revision would stay in a list ordered by revision.
-fn would_keep<T: Entry>(list: &[Timed<T>], revision: PrimaryRevision) -> bool {
-    list.len() < ENTRIES_MAX || list.last().is_some_and(|last| last.entry.revision() < revision)
+fn would_keep(list: &[Timed], revision: PrimaryRevision) -> bool {
+    list.len() < ENTRIES_MAX || list.last().is_some_and(|last| last.entry.revision < revision)
 }
 
-fn insert<T: Entry>(list: &mut Vec<Timed<T>>, entry: T) {
-    list.retain(|timed| timed.entry.key() != entry.key());
-    let index = list.partition_point(|timed| timed.entry.revision() > entry.revision());
+fn insert(list: &mut Vec<Timed>, entry: Sample) {
+    list.retain(|timed| timed.entry.key != entry.key);
+    let index = list.partition_point(|timed| timed.entry.revision > entry.revision);
     list.insert(index, Timed { entry, at_ms: 0 });
     list.truncate(ENTRIES_MAX);
 }
@@ -210,8 +186,8 @@ mod tests {
         KeyValue { key, value, create_revision, mod_revision, lease: 0 }
     }
 
-    fn keys<T: Entry>(list: &[T]) -> Vec<&str> {
-        list.iter().map(Entry::key).collect()
+    fn keys(list: &[Sample]) -> Vec<&str> {
+        list.iter().map(|entry| entry.key.as_str()).collect()
     }
 
     #[test]

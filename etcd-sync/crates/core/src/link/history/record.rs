@@ -8,27 +8,17 @@ use crate::etcd::cluster_id::ClusterId;
 use crate::revision::{PrimaryRevision, StandbyRevision};
 use crate::versioned_record;
 
-/// The last change of a key on the primary.
+/// The creation or the last change of a key on the primary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Changed {
+pub struct Sample {
     pub key: String,
     /// The primary's revision of the change.
     pub revision: PrimaryRevision,
-    /// [`super::content_hash`] of its value.
+    /// [`super::content_hash`] of its value. Empty for a creation.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub hash: String,
     /// All data written to the standby up to this standby revision precedes the change. 0 if unknown.
-    pub standby_revision: StandbyRevision,
-}
-
-/// The creation of a key on the primary.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Created {
-    pub key: String,
-    /// The primary's revision of the creation.
-    pub revision: PrimaryRevision,
-    /// As in [`Changed::standby_revision`].
     pub standby_revision: StandbyRevision,
 }
 
@@ -48,9 +38,9 @@ pub struct HistoryRecord {
     /// the checkpoint is ahead of it.
     pub consistent: PrimaryRevision,
     /// Recently changed keys, newest first.
-    pub changed: Vec<Changed>,
+    pub changed: Vec<Sample>,
     /// Recently created keys, newest first.
-    pub created: Vec<Created>,
+    pub created: Vec<Sample>,
     /// Time of the write.
     pub at_ms: UnixMs,
 }
@@ -60,7 +50,6 @@ versioned_record!(HistoryRecord, name: "history record", format: 1);
 impl HistoryRecord {
     /// The keys to read from the primary to verify its history.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
-        let changed = self.changed.iter().map(|entry| entry.key.as_str());
-        changed.chain(self.created.iter().map(|entry| entry.key.as_str()))
+        self.changed.iter().chain(&self.created).map(|entry| entry.key.as_str())
     }
 }

@@ -33,7 +33,7 @@ pub(super) enum Class {
 
 impl Class {
     pub(super) fn of(scope: &Scope, key: &[u8]) -> Class {
-        match kind_of(scope, key).map(|kind| kind.until) {
+        match kind_of(scope, key) {
             Some(WaitUntil::Bound) => Class::Claim,
             Some(WaitUntil::Promotion) => Class::Volume,
             _ if content::crd_name(scope, key).is_some() => Class::Definition,

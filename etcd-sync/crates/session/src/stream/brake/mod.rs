@@ -24,7 +24,6 @@ use etcd_sync_core::scope::content::NAMESPACES;
 use self::queries::Container;
 use crate::brake::{BrakeLimits, BrakeState, Query, WINDOW_MS, crd_objects_directory, directory_of};
 use crate::commit::Changes;
-use crate::context::Context;
 use crate::feed::PrimaryFeed;
 use crate::losses::LossPolicy;
 use crate::shared::Shared;
@@ -33,7 +32,7 @@ use crate::{Ended, SessionRefusal, Start};
 /// The brake of one session.
 #[derive(Debug, Default)]
 pub(crate) struct Brake {
-    counted: BrakeState,
+    pub(super) counted: BrakeState,
     /// Arrival time and revision of the last approved deletion.
     last_approved: (u64, PrimaryRevision),
     /// Namespaces and CRDs whose contents must be counted. The first is in progress.
@@ -183,19 +182,6 @@ impl Brake {
             self.last_approved = (policy.ctx.now.ms, revision);
         }
         is_accepted
-    }
-
-    /// Records the resource of a key. An audit calls this for every key of the standby.
-    pub(super) fn record_resource(&mut self, scope: &Scope, key: &[u8]) {
-        self.counted.record_resource(scope, key);
-    }
-
-    pub(super) fn on_audited(&mut self) {
-        self.counted.resources_known = true;
-    }
-
-    pub(super) fn on_events_begin(&mut self, ctx: &Context) {
-        self.counted.window.expire(ctx.now.ms, &ctx.scope);
     }
 
     /// Checks the limits after the events of a watch response.
