@@ -132,10 +132,8 @@ fn select<'a>(
     let spec = subscription.spec.as_ref().ok_or_else(|| Problem::Malformed("the Subscription".to_owned()))?;
     let edit = SpecEdit::of(&subscription.metadata, &json!(spec), &subscription.metadata, input.now_ms);
     // One newer Base blocks all clusters, because those that a later edit deselected have none.
-    let mut deployed_edits = input.installed.values().filter_map(|installed| installed.origin()?.edit);
-    if edit.as_ref().is_some_and(|edit| deployed_edits.any(|deployed| edit.is_older_copy_of(&deployed))) {
-        return Err(Problem::OlderCopy("the Subscription".to_owned()));
-    }
+    let deployed_edits = input.installed.values().filter_map(|installed| installed.origin()?.edit);
+    SpecEdit::require_current(edit.as_ref(), deployed_edits, "the Subscription")?;
     let stages = spec.rollout.as_ref().map_or(&[][..], |rollout| &rollout.stages);
     if stages.len() > MAX_STAGES {
         return Err(Problem::TooManyStages(stages.len()));

@@ -127,10 +127,8 @@ impl<'a> Renderer<'a> {
             return Err(Problem::MissingFeed(item.id.clone()));
         }
         let edit = item.edit.clone();
-        let mut deployed_edits = candidates.iter().filter_map(|(inputs, _)| inputs.edit.as_ref());
-        if edit.as_ref().is_some_and(|edit| deployed_edits.any(|deployed| edit.is_older_copy_of(deployed))) {
-            return Err(Problem::OlderCopy(item.id.to_string()));
-        }
+        let deployed_edits = candidates.iter().filter_map(|(inputs, _)| inputs.edit.clone());
+        SpecEdit::require_current(edit.as_ref(), deployed_edits, &item.id)?;
         if let Some((inputs, entry)) = same_group.into_iter().find(|(inputs, _)| inputs.source == item.hash) {
             if inputs.result == entry.hash(&layers) {
                 return Ok((Inputs { edit, ..inputs.clone() }, entry.clone()));

@@ -3,10 +3,13 @@
 //! In a namespace that is not synchronized, each cluster of a pair has its own copy, and edits reach only one. The
 //! objects in the dedicated namespaces are synchronized, so they record the edit that they were produced from.
 
+use std::fmt::Display;
+
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::input::{Metadata, SpecEdit};
+use super::problem::Problem;
 use crate::distribution::deploy::ledger::MAX_SKEW_MS;
 use crate::distribution::names::{CONFIRM_OLDER_ANNOTATION, hash};
 
@@ -24,9 +27,17 @@ impl SpecEdit {
         })
     }
 
-    /// Whether another object of this name was deployed with a different spec, and nobody has edited or confirmed this one since.
-    pub fn is_older_copy_of(&self, deployed: &SpecEdit) -> bool {
-        let latest = deployed.time.max(deployed.confirmed);
-        self.uid != deployed.uid && self.spec != deployed.spec && self.time < latest && self.confirmed <= latest
+    /// Fails if another object of this name was deployed with a different spec, and nobody has edited or confirmed this one since.
+    pub(super) fn require_current(
+        edit: Option<&SpecEdit>,
+        mut deployed_edits: impl Iterator<Item = SpecEdit>,
+        object: impl Display,
+    ) -> Result<(), Problem> {
+        let Some(edit) = edit else { return Ok(()) };
+        let is_older = deployed_edits.any(|deployed| {
+            let latest = deployed.time.max(deployed.confirmed);
+            edit.uid != deployed.uid && edit.spec != deployed.spec && edit.time < latest && edit.confirmed <= latest
+        });
+        if is_older { Err(Problem::OlderCopy(object.to_string())) } else { Ok(()) }
     }
 }
