@@ -30,9 +30,10 @@ hub:
     existingSecret: ""
     # PEM of that certificate's CA. Empty: the ca.crt of the Secret.
     caBundle: ""
-    # Let each replica create its own certificate, which the API server then does not verify.
+    # Let each replica create its own certificate, which the leader writes to the APIServices. To turn this off later with
+    # Helm 4, upgrade with --force-conflicts.
     selfSigned: false
-  # Secret whose key `token` protects the page and the metrics.
+  # Secret whose key `token` protects the page and the metrics. Empty: the page works only through `kubectl port-forward`.
   tokenSecret: ""
   # Who may connect to the page and the metrics, as peers of a NetworkPolicy. Empty: everybody.
   allowFrom: []

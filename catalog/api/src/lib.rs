@@ -127,7 +127,7 @@ pub async fn serve(args: &ServerArgs, clusters: LiveClusters, store: Store, shut
     let limits = Limits { header_bytes: limits::HEAD_BYTES_READ, ..Limits::default() };
     let listener = args.listener();
     tokio::select! {
-        served = common_apiserver::serve(&listener, router, limits, shutdown) => served?,
+        served = common_apiserver::serve(&listener, listener.certificate(None)?.0, router, limits, shutdown) => served?,
         _ = async { tokio::join!(trust.follow(), metrics::run_upkeep(), api.watchers.run(api.database.store())) } => {}
     }
     Ok(())

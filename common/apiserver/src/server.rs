@@ -52,11 +52,11 @@ pub enum ServeError {
 /// Serves `router` until the shutdown.
 pub async fn serve(
     args: &ServingArgs,
+    certificate: ServerCertificate,
     router: Router,
     limits: Limits,
     mut shutdown: Shutdown,
 ) -> Result<(), ServeError> {
-    let certificate = certificate(args)?;
     let address = SocketAddr::new(args.bind_address, args.secure_port);
     let listener = common_http::bind(address).await.map_err(|error| ServeError::Listen(address, error))?;
     info!(%address, "serving the API over HTTPS");
@@ -64,10 +64,15 @@ pub async fn serve(
     Ok(())
 }
 
-fn certificate(args: &ServingArgs) -> Result<ServerCertificate, ServeError> {
-    if let Some((cert, key)) = args.tls_cert_file.clone().zip(args.tls_private_key_file.clone()) {
-        return Ok(ServerCertificate::load_with(cert, key, HANDSHAKE)?);
+impl ServingArgs {
+    /// Loads the server certificate, or generates one that also has the name `host`. A generated one comes with its PEM.
+    pub fn certificate(&self, host: Option<&str>) -> Result<(ServerCertificate, Option<String>), ServeError> {
+        if let Some((cert, key)) = self.tls_cert_file.clone().zip(self.tls_private_key_file.clone()) {
+            return Ok((ServerCertificate::load_with(cert, key, HANDSHAKE)?, None));
+        }
+        let hosts = ["localhost", "127.0.0.1", "::1"].into_iter().chain(host).map(String::from);
+        let self_signed = rcgen::generate_simple_self_signed(Vec::from_iter(hosts))?;
+        let pem = self_signed.cert.pem();
+        Ok((ServerCertificate::fixed(pem.clone(), self_signed.signing_key.serialize_pem(), HANDSHAKE)?, Some(pem)))
     }
-    let self_signed = rcgen::generate_simple_self_signed(["localhost", "127.0.0.1", "::1"].map(String::from))?;
-    Ok(ServerCertificate::fixed(self_signed.cert.pem(), self_signed.signing_key.serialize_pem(), HANDSHAKE)?)
 }

@@ -12,9 +12,8 @@ use etcd_sync_fleet_deployer::{Access, Children, Deployer, Error, Helm, HelmArgs
 use futures_util::future::join;
 use http::Uri;
 use k8s_openapi::ByteString;
-use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
-use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::json;
 use tokio::sync::watch;
@@ -132,17 +131,7 @@ impl SyncModeController {
 impl Account {
     /// A new token with its lifetime, which the API server may have shortened.
     async fn token(&self) -> Result<(String, Duration), Error> {
-        let expiration_seconds = Some(TOKEN_LIFETIME.as_secs() as i64);
-        let spec = Some(TokenRequestSpec { expiration_seconds, ..TokenRequestSpec::default() });
-        let body = TokenRequest { spec, ..TokenRequest::default() };
-        let params = PostParams::default();
-        let accounts = Api::<ServiceAccount>::namespaced(self.child.client(), &self.namespace);
-        let what = format!("request a token for the service account {ACCOUNT}");
-        let response = self.child.request(&what, accounts.create_token_request(ACCOUNT, &params, &body)).await?;
-        let token = response.status.and_then(|status| status.token);
-        let token = token.ok_or_else(|| Error::Unavailable(format!("cannot {what}: the response has none")))?;
-        let granted_seconds = response.spec.and_then(|spec| spec.expiration_seconds);
-        Ok((token, granted_seconds.map_or(TOKEN_LIFETIME, |seconds| Duration::from_secs(seconds.unsigned_abs()))))
+        Ok(local::request_token(&self.child, &self.namespace, ACCOUNT, TOKEN_LIFETIME).await?)
     }
 }
 

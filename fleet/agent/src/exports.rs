@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::future::ready;
 
 use common_kube::{Cluster, Error};
-use etcd_sync_fleet_api::Gates;
-use etcd_sync_fleet_api::services::{Collection, EndpointSlice, ServiceExport, run_rounds, watch_changes};
+use etcd_sync_fleet_api::services::{EndpointSlice, ServiceExport, run_rounds, watch_changes};
+use etcd_sync_fleet_api::{Collection, Gates};
 use etcd_sync_fleet_core::names::is_dns_label;
-use etcd_sync_fleet_core::services::model::{Declaration, NotReady, Reason, changes};
+use etcd_sync_fleet_core::services::model::{Declaration, NotReady, changes};
 use etcd_sync_fleet_core::services::{NAME_LABEL, SERVICE_LABEL, export};
 use futures_util::{StreamExt, stream};
 use kube::ResourceExt;
@@ -58,7 +58,7 @@ async fn reconcile(child: &Cluster, session: &Session, exported: &ExportedServic
         Ok(stored) => stored,
         Err(error) => {
             for (export, _) in &exports {
-                declarations.report(export, Err(NotReady::new(Reason::Failed, error.to_string()))).await?;
+                declarations.report(export, Err(NotReady::new("Failed", error.to_string()))).await?;
             }
             return Err(error);
         }
@@ -69,7 +69,7 @@ async fn reconcile(child: &Cluster, session: &Session, exported: &ExportedServic
     for (export, readiness) in plan.conditions {
         let refusal =
             rejected_writes.iter().find(|(copy, _)| copy.metadata.exported_service() == export.metadata.key());
-        let readiness = refusal.map_or(readiness, |(_, error)| Err(NotReady::new(Reason::Failed, error.to_string())));
+        let readiness = refusal.map_or(readiness, |(_, error)| Err(NotReady::new("Failed", error.to_string())));
         report_result = report_result.and(declarations.report(export, readiness).await);
     }
     report_result.and(rejected_writes.into_iter().try_for_each(|(_, error)| Err(error)))

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use crate::cluster::{ManagedCluster, SyncMode};
-use crate::resource::resource;
+use crate::resource::{api_type, resource};
 
 resource! {
     /// A request to deploy feeds to a set of clusters.
@@ -84,26 +84,7 @@ impl Manifest {
     }
 }
 
-impl k8s_openapi::Resource for Manifest {
-    const API_VERSION: &'static str = names::API_VERSION;
-    const GROUP: &'static str = names::GROUP;
-    const KIND: &'static str = "Manifest";
-    const VERSION: &'static str = "v1alpha1";
-    const URL_PATH_SEGMENT: &'static str = "manifests";
-    type Scope = k8s_openapi::NamespaceResourceScope;
-}
-
-impl k8s_openapi::Metadata for Manifest {
-    type Ty = ObjectMeta;
-
-    fn metadata(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-
-    fn metadata_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata
-    }
-}
+api_type!(Manifest, "Manifest", "apps.clusternet.io", "v1alpha1", "manifests", NamespaceResourceScope);
 
 impl Serialize for Manifest {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -5,6 +5,7 @@
 
 pub mod apps;
 pub mod cluster;
+mod collection;
 mod error;
 mod events;
 pub mod flags;
@@ -20,8 +21,9 @@ pub mod url;
 mod watch_backoff;
 
 pub use cluster::ManagedCluster;
+pub use collection::Collection;
 pub use error::SettingError;
-pub use events::publish_event;
+pub use events::{publish_event, warning};
 pub use flags::Gates;
 pub use request::ClusterRegistrationRequest;
 pub use state_log::StateLog;

@@ -2,10 +2,11 @@
 
 use etcd_sync_fleet_core::link::Report;
 pub use etcd_sync_fleet_core::link::{ConsistencyResult, LinkSpec, LinkStatus};
-use k8s_openapi::NamespaceResourceScope;
 use kube::api::ObjectMeta;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+
+use crate::resource::api_type;
 
 /// The name of the Link that an agent maintains. It is fixed, because the Link must exist even if the monitor never answers.
 pub const LINK_NAME: &str = "etcd-sync";
@@ -30,26 +31,7 @@ impl UntrustedLink {
     }
 }
 
-impl k8s_openapi::Resource for UntrustedLink {
-    const API_VERSION: &'static str = "fleet.etcd-sync.io/v1alpha1";
-    const GROUP: &'static str = "fleet.etcd-sync.io";
-    const KIND: &'static str = "Link";
-    const VERSION: &'static str = "v1alpha1";
-    const URL_PATH_SEGMENT: &'static str = "links";
-    type Scope = NamespaceResourceScope;
-}
-
-impl k8s_openapi::Metadata for UntrustedLink {
-    type Ty = ObjectMeta;
-
-    fn metadata(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-
-    fn metadata_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata
-    }
-}
+api_type!(UntrustedLink, "Link", "fleet.etcd-sync.io", "v1alpha1", "links", NamespaceResourceScope);
 
 /// Skips the metadata that a child controls. Annotations can be large, and `managedFields` can exceed the parser's nesting limit.
 fn identity<'de, D: Deserializer<'de>>(metadata: D) -> Result<ObjectMeta, D::Error> {

@@ -2,9 +2,13 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use common_kube::{Access, ApiServer, Cluster};
 use common_runtime::pem;
+use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
+use k8s_openapi::api::core::v1::ServiceAccount;
+use kube::api::{Api, PostParams};
 
 use crate::flags::SOURCES;
 
@@ -51,4 +55,25 @@ pub fn ca_certificates(cluster: &Cluster) -> Option<Vec<u8>> {
         Access::Kubeconfig(file) => pem::encode(&file.authorities),
     };
     (!text.is_empty()).then(|| text.into_bytes())
+}
+
+/// Requests a token of a service account, and returns it with its lifetime, which the API server may have shortened.
+pub async fn request_token(
+    cluster: &Cluster,
+    namespace: &str,
+    account: &str,
+    lifetime: Duration,
+) -> Result<(String, Duration), common_kube::Error> {
+    let spec = TokenRequestSpec { expiration_seconds: Some(lifetime.as_secs() as i64), ..TokenRequestSpec::default() };
+    let body = TokenRequest { spec: Some(spec), ..TokenRequest::default() };
+    let accounts = Api::<ServiceAccount>::namespaced(cluster.client(), namespace);
+    let response = async {
+        let TokenRequest { spec, status, .. } =
+            accounts.create_token_request(account, &PostParams::default(), &body).await?;
+        let token = status.and_then(|status| status.token);
+        let token = token.ok_or_else(|| kube::Error::SerdeError(serde::de::Error::missing_field("token")))?;
+        let granted_seconds = spec.and_then(|spec| spec.expiration_seconds);
+        Ok((token, granted_seconds.map_or(lifetime, |seconds| Duration::from_secs(seconds.unsigned_abs()))))
+    };
+    cluster.request(&format!("request a token for the service account {account}"), response).await
 }

@@ -33,26 +33,7 @@ macro_rules! resource {
             }
         }
 
-        impl k8s_openapi::Resource for $kind {
-            const API_VERSION: &'static str = concat!($group, "/", $version);
-            const GROUP: &'static str = $group;
-            const KIND: &'static str = stringify!($kind);
-            const VERSION: &'static str = $version;
-            const URL_PATH_SEGMENT: &'static str = $plural;
-            type Scope = k8s_openapi::$scope;
-        }
-
-        impl k8s_openapi::Metadata for $kind {
-            type Ty = kube::api::ObjectMeta;
-
-            fn metadata(&self) -> &Self::Ty {
-                &self.metadata
-            }
-
-            fn metadata_mut(&mut self) -> &mut Self::Ty {
-                &mut self.metadata
-            }
-        }
+        crate::resource::api_type!($kind, stringify!($kind), $group, $version, $plural, $scope);
 
         impl serde::Serialize for $kind {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -70,7 +51,33 @@ macro_rules! resource {
         }
     };
 }
-pub(crate) use resource;
+/// Implements the traits of [`kube::Api`] for a type that has the field `metadata`.
+macro_rules! api_type {
+    ($kind:ident, $name:expr, $group:literal, $version:literal, $plural:literal, $scope:ident) => {
+        impl k8s_openapi::Resource for $kind {
+            const API_VERSION: &'static str = concat!($group, "/", $version);
+            const GROUP: &'static str = $group;
+            const KIND: &'static str = $name;
+            const VERSION: &'static str = $version;
+            const URL_PATH_SEGMENT: &'static str = $plural;
+            type Scope = k8s_openapi::$scope;
+        }
+
+        impl k8s_openapi::Metadata for $kind {
+            type Ty = kube::api::ObjectMeta;
+
+            fn metadata(&self) -> &Self::Ty {
+                &self.metadata
+            }
+
+            fn metadata_mut(&mut self) -> &mut Self::Ty {
+                &mut self.metadata
+            }
+        }
+    };
+}
+
+pub(crate) use {api_type, resource};
 
 /// An object's metadata, with its spec and status still unparsed.
 #[derive(Deserialize)]

@@ -5,19 +5,16 @@ use std::future::ready;
 use std::time::Duration;
 
 use common_kube::Error;
-use common_kube::paging::continue_token;
 use common_runtime::retry::jitter;
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use etcd_sync_fleet_core::services::model::{Change, Declaration, NotReady, Object, Readiness};
 use futures_util::{Stream, StreamExt};
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ApiResource, DynamicObject, ListMeta, ListParams, Patch};
-use kube::core::Request;
-use kube::runtime::events::{Event, EventType};
+use kube::api::{DynamicObject, ListParams, Patch};
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource};
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -27,6 +24,7 @@ use crate::resource::resource;
 use crate::state_log::StateLog;
 use crate::tolerant::{self, MetadataOf, parse_shallow};
 use crate::watch_backoff::WatchBackoff;
+use crate::{Collection, warning};
 
 /// The minimum delay between two reconciliations, so that changes are batched.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -51,19 +49,6 @@ resource! {
 /// A spec or a status whose fields are skipped.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 pub struct Unread {}
-
-/// The objects of one resource in one cluster.
-pub struct Collection {
-    cluster: &'static str,
-    client: Client,
-    resource: ApiResource,
-}
-
-#[derive(Deserialize)]
-struct Page {
-    metadata: ListMeta,
-    items: Vec<Box<RawValue>>,
-}
 
 /// Calls `round` to reconcile: at startup, after each trigger or failure, and every minute. Never returns.
 pub async fn run_rounds(triggers: impl Stream, mut round: impl AsyncFnMut() -> Result<(), Error>) {
@@ -96,11 +81,6 @@ where
 }
 
 impl Collection {
-    /// The resource `K`. `cluster` is a name for messages.
-    pub fn of<K: Resource<DynamicType = ()>>(cluster: &'static str, client: Client) -> Collection {
-        Collection { cluster, client, resource: ApiResource::erase::<K>(&()) }
-    }
-
     /// Lists the objects that match a label selector, in one namespace or in all.
     pub async fn list<T: DeserializeOwned>(
         &self,
@@ -119,18 +99,8 @@ impl Collection {
         selector: &str,
         mut visit: impl FnMut(Object<T>),
     ) -> Result<(), Error> {
-        let mut params = ListParams::default().labels(selector).limit(PAGE_SIZE);
-        loop {
-            let page: Page = self.send("list", self.path(namespace).list(&params)).await?;
-            for item in page.items {
-                let object = ready(parse_item(&item).map_err(kube::Error::SerdeError));
-                visit(common_kube::request(self.cluster, "read a listed object", object).await?);
-            }
-            params.continue_token = continue_token(page.metadata.continue_);
-            if params.continue_token.is_none() {
-                return Ok(());
-            }
-        }
+        let params = ListParams::default().labels(selector).limit(PAGE_SIZE);
+        self.for_each(namespace, params, |Item(object)| visit(object)).await
     }
 
     /// Writes the changes and returns the rejected ones. New objects use create, because apply could overwrite a user's
@@ -149,7 +119,7 @@ impl Collection {
                 Change::Update(_) => path.patch(name, &Default::default(), &Patch::Merge(object)),
                 Change::Delete(_) => path.delete(name, &Default::default()),
             };
-            match self.send("write", request).await {
+            match self.send(&format!("write {}", self.resource.plural), request).await {
                 Ok(IgnoredAny) => {}
                 Err(error) if error.status().is_some() => rejected_writes.push((object, error)),
                 Err(error) => return Err(error),
@@ -170,7 +140,7 @@ impl Collection {
     pub async fn report(&self, object: &Object<Declaration>, readiness: Readiness) -> Result<(), Error> {
         let (status, reason, message) = match readiness {
             Ok(message) => ("True", "Ready", message),
-            Err(NotReady { reason, message }) => ("False", reason.name(), message),
+            Err(NotReady { reason, message }) => ("False", reason, message),
         };
         let mut conditions = object.body.status["conditions"].as_array().cloned().unwrap_or_default();
         let old = conditions.extract_if(.., |condition| condition["type"] == "Ready").last().unwrap_or_default();
@@ -187,42 +157,30 @@ impl Collection {
         let (namespace, name) = object.metadata.key();
         let patch = Patch::Merge(json!({"status": {"conditions": conditions}}));
         let request = self.path(Some(namespace)).patch_subresource("status", name, &Default::default(), &patch);
-        let written: MetadataOf<DynamicObject> = self.send("write the status of", request).await?;
+        let what = format!("write the status of {}", self.resource.plural);
+        let written: MetadataOf<DynamicObject> = self.send(&what, request).await?;
         if status == "False" && old["reason"] != reason {
-            let event = Event {
-                type_: EventType::Warning,
-                reason: reason.to_owned(),
-                note: Some(message),
-                action: "Reconcile".to_owned(),
-                secondary: None,
-            };
             let reference = written.object_ref(&self.resource);
-            let publishing = crate::publish_event(self.client.clone(), FIELD_MANAGER, &reference, event);
-            common_kube::request(self.cluster, "publish an event", publishing).await?;
+            let event = warning(reason, "Reconcile", &message);
+            crate::publish_event(self.cluster, self.client.clone(), FIELD_MANAGER, &reference, event).await?;
         }
         Ok(())
     }
-
-    fn path(&self, namespace: Option<&str>) -> Request {
-        Request::new(DynamicObject::url_path(&self.resource, namespace))
-    }
-
-    async fn send<T: DeserializeOwned>(
-        &self,
-        verb: &str,
-        request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
-    ) -> Result<T, Error> {
-        let response = async { self.client.request(request.map_err(kube::Error::BuildRequest)?).await };
-        common_kube::request(self.cluster, &format!("{verb} {}", self.resource.plural), response).await
-    }
 }
 
-/// Parses a list item, dropping any unreadable parts. If the whole item were skipped, it would seem deleted, and the
-/// objects derived from it would be deleted too.
-fn parse_item<T: DeserializeOwned>(item: &RawValue) -> serde_json::Result<Object<T>> {
-    tolerant::parse(item).map(Ok).unwrap_or_else(|| {
-        let object = parse_shallow(item.get());
-        Object::deserialize(&object)
-            .or_else(|_| serde_json::from_value(json!({"metadata": object["metadata"], "status": object["status"]})))
-    })
+/// A list item without its unreadable parts. If the whole item were skipped, it would seem deleted, and the objects derived
+/// from it would be deleted too.
+struct Item<T>(Object<T>);
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Item<T> {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        let item = Box::<RawValue>::deserialize(input)?;
+        let object = tolerant::parse(&item).map(Ok).unwrap_or_else(|| {
+            let object = parse_shallow(item.get());
+            Object::deserialize(&object).or_else(|_| {
+                serde_json::from_value(json!({"metadata": object["metadata"], "status": object["status"]}))
+            })
+        });
+        object.map(Item).map_err(serde::de::Error::custom)
+    }
 }

@@ -35,8 +35,7 @@ spec:
   groupPriorityMinimum: 1000
   versionPriority: 100
   service: {name: etcd-sync-hub, namespace: clusternet-system, port: 443}
-  # Each replica creates its own certificate. By default, the Helm chart installs one that the API server verifies.
-  insecureSkipTLSVerify: true
+  # Each replica creates its own certificate, and the leader writes it to caBundle.
 ---
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
@@ -54,5 +53,4 @@ spec:
   groupPriorityMinimum: 1000
   versionPriority: 100
   service: {name: etcd-sync-hub, namespace: clusternet-system, port: 443}
-  # Each replica creates its own certificate. By default, the Helm chart installs one that the API server verifies.
-  insecureSkipTLSVerify: true
+  # Each replica creates its own certificate, and the leader writes it to caBundle.

@@ -11,7 +11,7 @@ use etcd_sync_fleet_core::distribution::deploy::redact::redact;
 use etcd_sync_fleet_core::distribution::deploy::standby::has_local_labels;
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use http::header::{ACCEPT, CONTENT_TYPE};
-use http::{Method, Request, StatusCode};
+use http::{Request, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Client, Config};
@@ -30,6 +30,10 @@ const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=met
 /// words.
 const UNREDACTED_FIELDS: [&str; 6] =
     ["/apiVersion", "/kind", "/metadata/name", "/metadata/namespace", "/metadata/managedFields", "/status/conditions"];
+
+const JSON: &str = "application/json";
+const APPLY_PATCH: &str = "application/apply-patch+yaml";
+const MERGE_PATCH: &str = "application/merge-patch+json";
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -118,71 +122,74 @@ impl Child {
     }
 
     pub async fn apply(&self, what: &str, path: &str, object: &Value) -> Result<()> {
-        let request = Request::patch(format!("{path}?fieldManager={FIELD_MANAGER}&force=true"));
-        let request = request.header(CONTENT_TYPE, "application/apply-patch+yaml").header(ACCEPT, METADATA);
-        self.send(what, request, Some(object)).await.map(drop)
+        self.write(what, Request::patch(format!("{path}?fieldManager={FIELD_MANAGER}&force=true")), APPLY_PATCH, object)
+            .await
     }
 
     /// Creates an object without server-side apply.
     pub async fn create(&self, what: &str, collection: &str, object: &Value) -> Result<()> {
-        self.write(what, Method::POST, collection, object).await
+        self.write(
+            what,
+            Request::post(format!("{collection}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict")),
+            JSON,
+            object,
+        )
+        .await
     }
 
     /// Updates an object without server-side apply.
     pub async fn update(&self, what: &str, path: &str, object: &Value) -> Result<()> {
-        self.write(what, Method::PUT, path, object).await
+        self.write(
+            what,
+            Request::put(format!("{path}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict")),
+            JSON,
+            object,
+        )
+        .await
     }
 
     /// Applies a merge patch.
     pub async fn merge(&self, what: &str, path: &str, patch: &Value) -> Result<()> {
-        let request = Request::patch(path).header(CONTENT_TYPE, "application/merge-patch+json");
-        self.send(what, request.header(ACCEPT, METADATA), Some(patch)).await.map(drop)
+        self.write(what, Request::patch(path), MERGE_PATCH, patch).await
     }
 
     /// Replaces the `managedFields` of an object unless it has changed, and returns the object.
     pub async fn set_managers(&self, what: &str, path: &str, live: &Value, entries: Value) -> Result<Value> {
         let metadata = json!({"resourceVersion": live["metadata"]["resourceVersion"], "managedFields": entries});
-        let request = Request::patch(path).header(CONTENT_TYPE, "application/merge-patch+json");
+        let request = Request::patch(path).header(CONTENT_TYPE, MERGE_PATCH);
         self.send_with_redaction(what, request, Some(&json!({"metadata": metadata})), Some(live)).await
     }
 
     /// A dry run of Helm's server-side apply.
     pub async fn dry_run_apply_as_helm(&self, what: &str, path: &str, object: &Value) -> Result<()> {
-        let request = Request::patch(format!("{path}?fieldManager=helm&dryRun=All"));
-        let request = request.header(CONTENT_TYPE, "application/apply-patch+yaml").header(ACCEPT, METADATA);
-        self.send(what, request, Some(object)).await.map(drop)
+        self.write(what, Request::patch(format!("{path}?fieldManager=helm&dryRun=All")), APPLY_PATCH, object).await
     }
 
     /// A dry run of a creation.
     pub async fn dry_run_create(&self, what: &str, collection: &str, object: &Value) -> Result<()> {
-        let request = Request::post(format!("{collection}?fieldValidation=Strict&dryRun=All"));
-        let request = request.header(CONTENT_TYPE, "application/json").header(ACCEPT, METADATA);
-        self.send(what, request, Some(object)).await.map(drop)
+        self.write(what, Request::post(format!("{collection}?fieldValidation=Strict&dryRun=All")), JSON, object).await
     }
 
     pub async fn replace(&self, what: &str, path: &str, object: &Value) -> Result<()> {
-        self.send(what, Request::put(path).header(CONTENT_TYPE, "application/json"), Some(object)).await.map(drop)
+        self.write(what, Request::put(path), JSON, object).await
     }
 
     /// Deletes an object if it exists. `uid` is a precondition that protects a recreated object of the same name.
     pub async fn delete(&self, what: &str, path: &str, uid: Option<&str>) -> Result<()> {
         let options = json!({"propagationPolicy": "Background", "preconditions": {"uid": uid}});
-        let request = Request::delete(path).header(CONTENT_TYPE, "application/json");
+        let request = Request::delete(path).header(CONTENT_TYPE, JSON);
         none_if_not_found(self.send(what, request, Some(&options)).await).map(drop)
     }
 
     /// A dry run of a deletion. `dryRun` is in the body, because the API server ignores the query of a DELETE request
     /// that has a body.
     pub async fn dry_run_delete(&self, what: &str, path: &str) -> Result<()> {
-        let request = Request::delete(path).header(CONTENT_TYPE, "application/json");
+        let request = Request::delete(path).header(CONTENT_TYPE, JSON);
         none_if_not_found(self.send(what, request, Some(&json!({"dryRun": ["All"]}))).await).map(drop)
     }
 
-    async fn write(&self, what: &str, method: Method, path: &str, object: &Value) -> Result<()> {
-        let request = Request::builder().method(method);
-        let request = request.uri(format!("{path}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict"));
-        let request = request.header(CONTENT_TYPE, "application/json").header(ACCEPT, METADATA);
-        self.send(what, request, Some(object)).await.map(drop)
+    async fn write(&self, what: &str, request: http::request::Builder, media_type: &str, body: &Value) -> Result<()> {
+        self.send(what, request.header(CONTENT_TYPE, media_type).header(ACCEPT, METADATA), Some(body)).await.map(drop)
     }
 
     async fn send(&self, what: &str, request: http::request::Builder, body: Option<&Value>) -> Result<Value> {

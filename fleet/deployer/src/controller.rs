@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use common_runtime::lock;
 use common_runtime::retry::{Backoff, jitter};
 use etcd_sync_fleet_api::{MetadataOf, StateLog, WatchBackoff};
 use etcd_sync_fleet_core::distribution::names::{CONFIRM_OLDER_ANNOTATION, requested_refresh};
@@ -15,7 +16,6 @@ use kube::{Api, ResourceExt};
 
 use crate::error::{Error, Result};
 use crate::parent::Kind;
-use crate::slots::lock;
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The maximum retry delay after an unavailable API server, or a waiting or postponed attempt.

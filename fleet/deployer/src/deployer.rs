@@ -16,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::helm::Helm;
 use crate::observer::{Observed, observe};
 use crate::parent::{Kind, Parent};
+use crate::removal::lists;
 use crate::slots::{KeyedSemaphore, Slots};
 use crate::{generic, release};
 
@@ -124,7 +125,7 @@ impl<C: Children> RunningDeployer<C> {
             let _permit = self.queues.acquire(format!("{namespace}/{queue}")).await;
             let parent = self.parent(namespace);
             // Box the large futures, so that work that waits in the queue uses little memory.
-            let child = Box::pin(async { Child::connect(children.access(namespace).await?).await }).await;
+            let child = Box::pin(async { connect(children.access(namespace).await?).await }).await;
             Box::pin(work(parent, child)).await
         };
         let target_removed = async { _ = targets.clone().wait_for(|targets| !targets.contains_key(namespace)).await };
@@ -182,4 +183,18 @@ impl<C: Children, K: Observed> Reconciler<K> for Observer<C> {
         };
         self.running.run_serialized(namespace, &format!("{} observations", K::kind(&())), work).await
     }
+}
+
+/// Connects to a child. On a standby, it also discovers the custom groups in the rules, because a CRD can have any plural.
+async fn connect(access: Access) -> Result<Child> {
+    let mut child = Child::connect(access).await?;
+    let Some(mut standby) = child.standby.take() else { return Ok(child) };
+    let rules = standby.gate.rules.join(" ");
+    if rules.contains('.') {
+        let kinds = lists::kinds_of(&child, |group| group.contains('.') && rules.contains(group)).await?;
+        let kinds = kinds.ok_or_else(|| Error::Unavailable("cannot discover the kinds in the child's gate".into()))?;
+        standby.plurals.extend(kinds.into_iter().map(|it| ((it.id.group().to_owned(), it.id.kind), it.plural)));
+    }
+    child.standby = Some(standby);
+    Ok(child)
 }

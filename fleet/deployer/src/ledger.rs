@@ -15,13 +15,6 @@ use crate::parent::{Kind, Parent};
 const NAME: &str = "etcd-sync-deployed";
 const PATH: &str = "/api/v1/namespaces/kube-public/configmaps/etcd-sync-deployed";
 
-/// The state that a Description or a HelmRelease asks for.
-pub(crate) struct Request {
-    pub digest: String,
-    /// The value of `status.acceptedAt`.
-    pub accepted_at: Option<i64>,
-}
-
 /// A state that may be applied once it is recorded.
 pub(crate) struct Acceptance {
     /// Whether the child has accepted the state before, although the parent's status does not show that.
@@ -45,22 +38,25 @@ pub(crate) async fn read(child: &Child) -> Result<Ledger> {
     entries.collect::<Result<_>>().map(Ledger)
 }
 
-/// Fails if the state is older than the one that the child has accepted.
+/// Fails if the state with this digest and `status.acceptedAt` is older than the one that the child has accepted.
 pub(crate) async fn accept<K: Kind>(
     parent: &Parent,
     child: &Child,
     object: &K,
-    request: Request,
+    digest: String,
+    accepted_at: Option<i64>,
 ) -> Result<Acceptance> {
     let ledger = read(child).await?;
     let key = ledger::key(&parent.namespace, &K::kind(&()), &object.name_any());
     let origin = Origin::of(object.annotations());
-    let stored_at = request.accepted_at.unwrap_or_default();
+    let stored_at = accepted_at.unwrap_or_default();
     let wanted = Entry {
         uid: object.uid().unwrap_or_default(),
         subscription: origin.as_ref().map(|origin| origin.uid.clone()),
+        subscription_name: origin.as_ref().map(|origin| origin.subscription.clone()),
+        edited_at: origin.as_ref().and_then(Origin::edited_ms),
         cluster_id: object.labels().get(CLUSTER_ID_LABEL).cloned(),
-        digest: request.digest,
+        digest,
         accepted_at: stored_at,
     };
     let confirmed = object.annotations().get(CONFIRM_OLDER_ANNOTATION).and_then(|value| value.parse().ok());

@@ -31,3 +31,4 @@ pub use deployer::{Children, Deployer, Target, Targets};
 pub use error::Error;
 pub use helm::{Helm, HelmArgs};
 pub use relay::{Dial, dial_directly};
+pub use slots::KeyedSemaphore;

@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::generic;
 use crate::heir::Heir;
 use crate::helm::{Deletions, Helm, Operation};
-use crate::ledger::{self, Request};
+use crate::ledger;
 use crate::observer::invalidate_observation;
 use crate::parent::{INDEPENDENT_FIELDS, Parent};
 use crate::slots::Slot;
@@ -85,7 +85,7 @@ pub(crate) async fn reconcile(parent: &Parent, child: Result<Child>, helm: &Helm
 async fn accept(parent: &Parent, child: &Child, release: &mut HelmRelease) -> Result<()> {
     let digest = if release.spec.uninstall { UNINSTALLED.to_owned() } else { digest(&release.spec) };
     let accepted_at = release.status.as_ref().and_then(|status| status.accepted_at);
-    let acceptance = ledger::accept(parent, child, release, Request { digest, accepted_at }).await?;
+    let acceptance = ledger::accept(parent, child, release, digest, accepted_at).await?;
     acceptance.record(parent, child, release).await
 }
 

@@ -6,9 +6,10 @@
 
 use std::collections::HashMap;
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use common_runtime::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::sleep;
 
@@ -41,7 +42,7 @@ pub(crate) struct Slot<'a> {
 }
 
 /// One semaphore for each key that is in use.
-pub(crate) struct KeyedSemaphore {
+pub struct KeyedSemaphore {
     permits: usize,
     keys: Mutex<HashMap<String, Arc<Semaphore>>>,
 }
@@ -119,10 +120,6 @@ impl KeyedSemaphore {
         };
         semaphore.acquire_owned().await.expect("the semaphore stays open")
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

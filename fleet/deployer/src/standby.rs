@@ -1,6 +1,8 @@
 //! Decides what a deployer manages on a standby: only what is not synchronized. Everything else comes from the primary, and
 //! some of it waits where the deployer cannot see it.
 
+use std::collections::HashMap;
+
 use common_kube::gate::Gate;
 use etcd_sync_core::scope::directory::directory;
 use etcd_sync_core::scope::{Scope, ScopeConfig, platform};
@@ -24,6 +26,8 @@ pub(crate) struct Standby {
     local_namespaces: Vec<String>,
     /// The synchronizer's scope within those namespaces.
     scope: Scope,
+    /// The served custom kinds that its rules may name, by group and kind.
+    pub plurals: HashMap<(String, String), String>,
 }
 
 impl Standby {
@@ -39,7 +43,7 @@ impl Standby {
         let scope = Scope::new(&config).map_err(|_| {
             Error::Failed("cannot read the rules in the child's gate; upgrade the fleet to etcd-sync's version".into())
         })?;
-        Ok(Standby { gate, local_namespaces, scope })
+        Ok(Standby { gate, local_namespaces, scope, plurals: HashMap::new() })
     }
 
     /// Whether the deployer manages an object. `has_local_labels` means that its labels keep it from being synchronized.
@@ -47,7 +51,9 @@ impl Standby {
         let is_namespace = is_core(object, "Namespace");
         let namespace = if is_namespace { &object.name } else { &object.namespace };
         let name = if is_namespace { object.name.clone() } else { format!("{namespace}/{}", object.name) };
-        let key = format!("/registry/{}/{name}", directory(object.group(), &plural(&object.kind)));
+        let served = self.plurals.get(&(object.group().to_owned(), object.kind.clone()));
+        let resource = served.cloned().unwrap_or_else(|| plural(&object.kind));
+        let key = format!("/registry/{}/{name}", directory(object.group(), &resource));
         has_local_labels || (self.is_local(namespace, &key) && !is_cluster_api(object))
     }
 
@@ -77,7 +83,7 @@ fn is_cluster_api(object: &Feed) -> bool {
         || object.group().split_once('.').is_some_and(|(_, rest)| rest == CLUSTER_API_GROUP)
 }
 
-/// The conventional resource name of a kind. Discovery cannot tell, because a standby may not serve the kind yet.
+/// The resource name of a built-in kind, or the likely one of a kind that the standby does not serve and cannot store.
 fn plural(kind: &str) -> String {
     let name = kind.to_ascii_lowercase();
     match name.strip_suffix('y') {
@@ -171,6 +177,13 @@ mod tests {
             assert_eq!(standby.manages(&id, false), is_managed, "{id}");
         }
         assert!(Standby::new(Gate { rules: vec!["copy everything".into()], ..Gate::default() }).is_err());
+    }
+
+    #[test]
+    fn a_rule_matches_the_plural_that_the_standby_serves() {
+        let mut standby = standby_of(&["include mice.example.com"], false);
+        standby.plurals.insert(("example.com".into(), "Mouse".into()), "mice".into());
+        assert!(!standby.manages(&id("example.com/v1", "Mouse", "cpaas-system", "a"), false));
     }
 
     #[test]

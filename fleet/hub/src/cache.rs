@@ -1,14 +1,14 @@
 //! Keeps the hub's copies of the ManagedClusters and their heartbeats current.
 
 use std::fmt::Debug;
-use std::pin::pin;
+use std::future::ready;
 
 use common_runtime::clock;
-pub use etcd_sync_fleet_api::WatchBackoff;
+
 use etcd_sync_fleet_api::cluster::Lease;
-use etcd_sync_fleet_api::{ManagedCluster, StateLog};
+use etcd_sync_fleet_api::{ManagedCluster, StateLog, WatchBackoff};
 use etcd_sync_fleet_core::names;
-use futures_util::StreamExt;
+use futures_util::{Stream, StreamExt};
 use k8s_openapi::jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::reflector::store::Writer;
@@ -40,7 +40,7 @@ pub async fn follow_clusters(hub: &Hub, mut writer: Writer<ManagedCluster>) {
             hub.revocations.send_replace(());
         }
     };
-    watch_forever(hub, Config::default(), on_event).await;
+    watch_events(Api::all(hub.client.clone()), Config::default()).map(on_event).collect().await
 }
 
 /// Records the renewals of the agents' Leases. Never returns.
@@ -50,7 +50,8 @@ pub async fn follow_heartbeats(hub: &Hub) {
             record_heartbeat(hub, &lease);
         }
     };
-    watch_forever(hub, Config::default().fields(&format!("metadata.name={}", names::AGENT_LEASE)), on_event).await;
+    let config = Config::default().fields(&format!("metadata.name={}", names::AGENT_LEASE));
+    watch_events(Api::all(hub.client.clone()), config).map(on_event).collect().await
 }
 
 /// Records the state of one Lease.
@@ -67,22 +68,19 @@ pub fn log_watch_error(log: &mut StateLog, resource: &str, error: &watcher::Erro
     }
 }
 
-/// Watches a resource in all namespaces, and logs its failures. Never returns.
-pub async fn watch_forever<K>(hub: &Hub, config: Config, mut on_event: impl FnMut(Event<K>))
+/// The events of a watch that never ends. Its failures are logged.
+pub fn watch_events<K>(api: Api<K>, config: Config) -> impl Stream<Item = Event<K>> + Send
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let mut events = pin!(watcher(Api::<K>::all(hub.client.clone()), config).backoff(WatchBackoff::default()));
     let mut log = StateLog::default();
-    while let Some(event) = events.next().await {
-        match event {
+    watcher(api, config).backoff(WatchBackoff::default()).filter_map(move |event| {
+        match &event {
             // `Init` precedes every list attempt, so it does not show that the watch has recovered.
-            Ok(Event::Init) => on_event(Event::Init),
-            Ok(event) => {
-                log.record_success();
-                on_event(event);
-            }
-            Err(error) => log_watch_error(&mut log, &K::plural(&()), &error),
+            Ok(Event::Init) => {}
+            Ok(_) => _ = log.record_success(),
+            Err(error) => log_watch_error(&mut log, &K::plural(&()), error),
         }
-    }
+        ready(event.ok())
+    })
 }

@@ -1,7 +1,9 @@
 //! The state that all parts of the hub share.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::future::pending;
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use common_runtime::lock;
 use common_runtime::metrics::Registry;
 use etcd_sync_fleet_api::{Gates, ManagedCluster};
 use etcd_sync_fleet_core::heartbeat::Heartbeats;
@@ -91,7 +93,7 @@ impl Hub {
 
     /// Locks the record of heartbeats.
     pub fn heartbeats(&self) -> MutexGuard<'_, Heartbeats> {
-        self.heartbeats.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.heartbeats)
     }
 
     /// Whether this replica leads.
@@ -107,6 +109,29 @@ impl Hub {
     /// Whether the role allows writes to the objects of this cluster.
     pub fn may_write(&self, id: &str) -> bool {
         *self.writable.borrow() || self.is_peer(id)
+    }
+
+    /// Runs `work`, and starts it again whenever the role changes. It is told whether writes are allowed. Never returns.
+    pub async fn restart_on_role_change(&self, work: impl AsyncFn(bool)) {
+        let mut writable = self.writable.subscribe();
+        loop {
+            let may_write = *writable.borrow_and_update();
+            tokio::select! {
+                biased;
+                _ = writable.changed() => {}
+                () = Box::pin(work(may_write)).then(|()| pending()) => {}
+            }
+        }
+    }
+
+    /// Runs `work` whenever the role allows writes. Never returns.
+    pub async fn while_writable(&self, work: impl AsyncFn()) {
+        self.restart_on_role_change(async |may_write| {
+            if may_write {
+                work().await
+            }
+        })
+        .await;
     }
 
     /// Records for the metrics whether the role is known.

@@ -14,11 +14,11 @@ mod health;
 mod heartbeat;
 mod help;
 mod links;
-mod pages;
-mod pod_label;
+
 mod push;
 mod registration;
 mod role;
+mod routing;
 mod run;
 mod services;
 mod shadow;

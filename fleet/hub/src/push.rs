@@ -9,6 +9,7 @@ use common_apiserver::proxy;
 use etcd_sync_fleet_api::apps::hub_deploys;
 use etcd_sync_fleet_api::{ManagedCluster, Tolerant};
 use etcd_sync_fleet_core::names::{self, DEPLOYER_SECRET};
+use etcd_sync_fleet_core::tunnel::Traffic;
 use etcd_sync_fleet_deployer::{
     Access, Children, Deployer, Dial, Error, Helm, HelmArgs, Target, Targets, dial_directly, look_up_charts,
 };
@@ -32,19 +33,13 @@ pub async fn run(args: &HelmArgs, hub: &Hub, tunnels: &Tunnels) {
         return pending().await;
     }
     let helm = Helm::new(args);
-    let mut writable = hub.writable.subscribe();
-    loop {
-        tokio::select! {
-            biased;
-            _ = writable.changed() => {}
-            () = deploy(PushChildren { hub: hub.clone(), tunnels: tunnels.clone() }, &helm) => {}
-        }
-    }
+    let children = PushChildren { hub: hub.clone(), tunnels: tunnels.clone() };
+    hub.restart_on_role_change(async |is_writable| deploy(&children, &helm, is_writable).await).await;
 }
 
-async fn deploy(children: PushChildren, helm: &Helm) {
+async fn deploy(children: &PushChildren, helm: &Helm, is_writable: bool) {
     let parent = &children.hub.client;
-    let is_writable = *children.hub.writable.borrow();
+
     let (sender, targets) = watch::channel(Targets::new());
     let follow = async {
         loop {
@@ -96,7 +91,9 @@ impl PushChildren {
         let route = (self.tunnels.clone(), id.to_owned(), address);
         Arc::new(move || {
             let (tunnels, id, address) = route.clone();
-            Box::pin(async move { Ok(Box::new(tunnels.connect(&id, &address).await.map_err(io::Error::other)?) as _) })
+            Box::pin(async move {
+                Ok(Box::new(tunnels.connect(&id, &address, Traffic::Proxy).await.map_err(io::Error::other)?) as _)
+            })
         })
     }
 }

@@ -16,7 +16,7 @@ use crate::role::RoleArgs;
 use crate::shadow::{self, Shadow};
 use crate::tunnel::Tunnels;
 use crate::{
-    api, cache, cluster_api, distribution, heartbeat, links, pod_label, push, registration, role, services, tunnel,
+    api, cache, cluster_api, distribution, heartbeat, links, push, registration, role, routing, services, tunnel,
 };
 
 /// The flags of a running hub.
@@ -56,11 +56,12 @@ pub async fn run(args: RunArgs, parent: Cluster) -> Result<()> {
         !election.lacks_namespace().await,
         "the namespace {namespace} was not found; run `kubectl apply -f deploy/hub`, or set --leader-elect-resource-namespace"
     );
+    let (certificate, self_signed) = args.api.certificate(Some(&format!("*.{namespace}.svc")))?;
     let shutdown = Shutdown::on_signals()?;
     let (clusters, writer) = reflector::store();
     let hub = Hub::new(parent.client(), args.gates.gates(), args.role.peer_cluster_id.as_deref(), clusters);
     let shadow = Shadow::new(&args.shadow, hub.clone(), &args.distribution.reserved_namespace);
-    let tunnels = Tunnels::new(hub.clone());
+    let tunnels = Tunnels::new(hub.clone(), &args.tunnel);
     let follow_role = role::start(&hub, &args.role).await;
 
     let run_leader_term = async |mut end: Shutdown| {
@@ -83,7 +84,7 @@ pub async fn run(args: RunArgs, parent: Cluster) -> Result<()> {
         Ok(())
     };
     let services = try_join4(
-        api::serve(args.api, shadow, hub.clone(), tunnels.clone(), shutdown.clone()),
+        api::serve(args.api, certificate, shadow, hub.clone(), tunnels.clone(), shutdown.clone()),
         tunnel::serve(args.tunnel, hub.clone(), tunnels.clone(), shutdown.clone()),
         links::serve(args.links, hub.clone(), shutdown.clone()),
         lead(Some(&election), shutdown, run_leader_term),
@@ -92,7 +93,7 @@ pub async fn run(args: RunArgs, parent: Cluster) -> Result<()> {
         cache::follow_clusters(&hub, writer),
         cache::follow_heartbeats(&hub),
         follow_role,
-        pod_label::run(&hub, namespace),
+        routing::run(&hub, namespace, self_signed.as_deref()),
     );
     tokio::select! {
         result = services => result.map(drop),

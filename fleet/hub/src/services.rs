@@ -1,9 +1,10 @@
 //! Maintains the derived Service and EndpointSlices of each ServiceImport.
 
 use common_kube::{Cluster, Error};
-use etcd_sync_fleet_api::services::{Collection, EndpointSlice, ServiceImport, run_rounds, watch_changes};
+use etcd_sync_fleet_api::Collection;
+use etcd_sync_fleet_api::services::{EndpointSlice, ServiceImport, run_rounds, watch_changes};
 use etcd_sync_fleet_core::services::import::{self, Derived, Sources};
-use etcd_sync_fleet_core::services::model::{self, Endpoints, NotReady, Object, Reason, changes};
+use etcd_sync_fleet_core::services::model::{self, Endpoints, NotReady, Object, changes};
 use etcd_sync_fleet_core::services::{IMPORT_LABEL, NAME_LABEL, SERVICE_LABEL};
 use futures_util::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Service;
@@ -18,19 +19,15 @@ pub async fn run(hub: &Hub) {
     if !hub.gates.multi_cluster_service {
         return;
     }
-    let mut writable = hub.writable.subscribe();
-    while writable.wait_for(|may_write| *may_write).await.is_ok() {
+    let follow = async || {
         let triggers = stream::select_all([
             watch_changes::<ServiceImport>(hub.client.clone(), "").map(drop).boxed(),
             watch_changes::<EndpointSlice>(hub.client.clone(), NAME_LABEL).map(drop).boxed(),
             watch_changes::<Service>(hub.client.clone(), IMPORT_LABEL).map(drop).boxed(),
         ]);
-        tokio::select! {
-            biased;
-            _ = writable.wait_for(|may_write| !may_write) => {}
-            () = run_rounds(triggers, async || reconcile(hub).await) => {}
-        }
-    }
+        run_rounds(triggers, async || reconcile(hub).await).await;
+    };
+    hub.while_writable(follow).await;
 }
 
 /// The objects that a Subscription distributes for a ServiceImport; `None` if it or its derived Service is missing.
@@ -91,7 +88,7 @@ async fn reconcile(hub: &Hub) -> Result<(), Error> {
         if refusal.is_none() && readiness.is_ok() && !is_stored {
             continue;
         }
-        let readiness = refusal.map_or(readiness, |(_, error)| Err(NotReady::new(Reason::Failed, error.to_string())));
+        let readiness = refusal.map_or(readiness, |(_, error)| Err(NotReady::new("Failed", error.to_string())));
         report_result = report_result.and(declarations.report(import, readiness).await);
     }
     report_result.and(refused.into_iter().try_for_each(|(_, error)| Err(error)))

@@ -3,17 +3,16 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use etcd_sync_fleet_api::Collection;
 use etcd_sync_fleet_api::apps::{Base, Subscription};
 use etcd_sync_fleet_core::distribution::overview::Overview;
 use etcd_sync_fleet_core::distribution::planner::Stored;
 use kube::Resource;
 use kube::api::ListParams;
-use kube::core::Request;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use tokio::sync::Mutex;
 
 use crate::context::Hub;
-use crate::pages;
 
 /// All viewers share one result for this time.
 const MAX_AGE: Duration = Duration::from_secs(2);
@@ -50,7 +49,6 @@ async fn list<K: Resource<DynamicType = ()>, T: DeserializeOwned + Default>(
     hub: &Hub,
     on_item: impl FnMut(Stored<IgnoredAny, T>),
 ) -> Result<()> {
-    let request = Request::new(K::url_path(&(), None));
     let params = ListParams::default().limit(PAGE_SIZE);
-    pages::for_each(&hub.client, &K::plural(&()), params, |params| request.list(params), on_item).await
+    Ok(Collection::of::<K>("parent", hub.client.clone()).for_each(None, params, on_item).await?)
 }

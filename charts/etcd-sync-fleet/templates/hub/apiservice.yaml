@@ -71,8 +71,7 @@ spec:
   versionPriority: 100
   service: {name: etcd-sync-hub, namespace: {{ $.Release.Namespace }}, port: 443}
   {{- if $values.tls.selfSigned }}
-  # Each replica creates its own certificate. By default, the Helm chart installs one that the API server verifies.
-  insecureSkipTLSVerify: true
+  # Each replica creates its own certificate, and the leader writes it to caBundle.
   {{- else }}
   caBundle: {{ required "hub.tls.caBundle is not set, and the Secret hub.tls.existingSecret does not exist or has no ca.crt. Set it to the PEM of the CA" $caBundle }}
   {{- end }}

@@ -19,6 +19,10 @@ rules:
 rules:
   - {apiGroups: [authentication.k8s.io], resources: [tokenreviews], verbs: [create]}
   - {apiGroups: [authorization.k8s.io], resources: [subjectaccessreviews], verbs: [create]}
+  {{- if .Values.hub.tls.selfSigned }}
+  # The leader's certificate.
+  - {apiGroups: [apiregistration.k8s.io], resources: [apiservices], resourceNames: [v1alpha1.proxies.clusternet.io, v1alpha1.shadow], verbs: [get, patch]}
+  {{- end }}
   - {apiGroups: [clusters.clusternet.io], resources: [clusterregistrationrequests], verbs: [get, list, watch, patch, delete]}
   - {apiGroups: [clusters.clusternet.io], resources: [clusterregistrationrequests/status], verbs: [patch]}
   - {apiGroups: [clusters.clusternet.io], resources: [managedclusters], verbs: [get, list, watch, create, patch]}

@@ -6,6 +6,7 @@ mod monitor;
 use anyhow::Result;
 pub use args::Args;
 use common_text::causes;
+use etcd_sync_fleet_api::StateLog;
 use etcd_sync_fleet_api::link::{LINK_NAME, LinkSpec, LinkStatus, UntrustedLink};
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use k8s_openapi::Resource;
@@ -13,7 +14,6 @@ use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
-use tracing::{info, warn};
 
 use crate::context::Session;
 
@@ -22,8 +22,8 @@ pub async fn run(args: Args, session: Session) -> Result<()> {
     let Some(monitor) = args.monitor() else { return std::future::pending().await };
     let mut spec =
         LinkSpec { link: None, primary: Some(args.primary_name.clone()), standby: Some(args.standby_name.clone()) };
-    let mut read_failure = None;
-    let mut write_failure = None;
+    let mut read_log = StateLog::default();
+    let mut write_log = StateLog::default();
     // Write the labels once per session, because they may have changed.
     let mut is_labelled = false;
     let mut ticks = interval(args.monitor_interval);
@@ -31,7 +31,7 @@ pub async fn run(args: Args, session: Session) -> Result<()> {
     loop {
         ticks.tick().await;
         let read = monitor.read().await.map_err(|error| causes(error.as_ref()));
-        log_change("read the monitor", &mut read_failure, read.as_ref().err().cloned());
+        read_log.record(read.as_ref().map_err(|reason| format!("cannot read the monitor: {reason}")));
         let status = match read {
             Ok((link, status)) => {
                 spec.link = Some(link);
@@ -39,13 +39,12 @@ pub async fn run(args: Args, session: Session) -> Result<()> {
             }
             Err(reason) => LinkStatus::cannot_tell(&reason),
         };
-        let failure =
-            common_kube::request("parent", "write the Link", write(&session, &spec, &status, is_labelled)).await.err();
-        is_labelled |= failure.is_none();
-        if failure.as_ref().is_some_and(|error| matches!(error.status(), Some(401 | 403))) {
+        let written =
+            common_kube::request("parent", "write the Link", write(&session, &spec, &status, is_labelled)).await;
+        if written.as_ref().is_err_and(|error| matches!(error.status(), Some(401 | 403))) {
             session.report_refusal();
         }
-        log_change("write the Link", &mut write_failure, failure.map(|error| error.to_string()));
+        is_labelled |= write_log.record(written).is_some();
     }
 }
 
@@ -71,13 +70,4 @@ fn apply(mut fields: Value) -> Patch<Value> {
     fields["kind"] = UntrustedLink::KIND.into();
     fields["metadata"]["name"] = LINK_NAME.into();
     Patch::Apply(fields)
-}
-
-fn log_change(action: &str, last: &mut Option<String>, failure: Option<String>) {
-    match &failure {
-        _ if failure == *last => {}
-        Some(error) => warn!(error, "cannot {action}"),
-        None => info!("can {action} again"),
-    }
-    *last = failure;
 }

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use common_kube::Cluster;
-use etcd_sync_fleet_api::{StateLog, publish_event};
+use etcd_sync_fleet_api::{StateLog, publish_event, warning};
 use etcd_sync_fleet_core::names;
 use k8s_openapi::api::core::v1::ObjectReference;
-use kube::runtime::events::{Event, EventType};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -33,11 +32,8 @@ pub async fn publish_failures(
     let mut log = StateLog::default();
     while !matches!(timeout(REPEAT_INTERVAL, failures.changed()).await, Ok(Err(_))) {
         let Some(note) = failures.borrow_and_update().clone() else { continue };
-        let reason = "NotConnected".to_owned();
-        let action = "Connect".to_owned();
-        let event = Event { type_: EventType::Warning, reason, note: Some(note), action, secondary: None };
-        let publishing = publish_event(child.client(), "etcd-sync-agent", &lease, event);
-        if log.record(child.request("publish an Event", publishing).await).is_none() {
+        let event = warning("NotConnected", "Connect", &note);
+        if log.record(publish_event("child", child.client(), "etcd-sync-agent", &lease, event).await).is_none() {
             failures.mark_changed();
         }
         sleep(PAUSE).await;

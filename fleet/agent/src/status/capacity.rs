@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use common_kube::paging::{continue_token, page_params};
 use common_kube::{Cluster, Error};
-use etcd_sync_fleet_api::{StateLog, Tolerant};
+use etcd_sync_fleet_api::{Collection, StateLog, Tolerant};
 use etcd_sync_fleet_core::distribution::capacity::Resources;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kube::Api;
+use kube::api::ListParams;
 use serde_json::json;
 
 /// The pause between two measurements is at least this many times their duration, because each lists all pods.
@@ -53,21 +52,15 @@ pub fn schedulable(node: &Node) -> Option<Resources> {
 
 /// Subtracts the requests of the pods on these nodes, and of those that wait for a node.
 async fn subtract_pods(child: &Cluster, nodes: SchedulableNodes) -> Result<Resources, Error> {
-    let api = Api::<Tolerant<Pod>>::all(child.client());
-    let mut token = None;
     let mut free = Resources::default();
     nodes.values().for_each(|allocatable| free.add(allocatable));
-    loop {
-        let params = page_params(token).limit(PODS_PER_PAGE).fields("status.phase!=Succeeded,status.phase!=Failed");
-        let page = child.request("list the pods to measure the free capacity", api.list(&params)).await?;
-        for spec in page.items.into_iter().filter_map(|pod| pod.object?.spec) {
-            if spec.node_name.as_ref().is_none_or(|node| nodes.contains_key(node)) {
-                free.reserve(&Resources::of_pod(&json!(spec)), 1);
-            }
+    let params = ListParams::default().limit(PODS_PER_PAGE).fields("status.phase!=Succeeded,status.phase!=Failed");
+    let reserve = |pod: Tolerant<Pod>| {
+        let spec = pod.object.and_then(|pod| pod.spec);
+        if let Some(spec) = spec.filter(|spec| spec.node_name.as_ref().is_none_or(|node| nodes.contains_key(node))) {
+            free.reserve(&Resources::of_pod(&json!(spec)), 1);
         }
-        token = continue_token(page.metadata.continue_);
-        if token.is_none() {
-            return Ok(free);
-        }
-    }
+    };
+    Collection::of::<Pod>("child", child.client()).for_each(None, params, reserve).await?;
+    Ok(free)
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use common_kube::paging::{continue_token, page_params};
+use common_kube::paging::page_params;
 use common_kube::{Cluster, Error};
-use etcd_sync_fleet_api::Tolerant;
 use etcd_sync_fleet_api::cluster::{ManagedClusterStatus, NodeStatistics};
+use etcd_sync_fleet_api::{Collection, Tolerant};
 use etcd_sync_fleet_core::quantity;
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 
 use super::capacity::{SchedulableNodes, schedulable};
 
@@ -20,40 +20,34 @@ struct Resources(BTreeMap<String, Vec<String>>);
 /// Returns a status that has only the fields about nodes, and the nodes that accept pods.
 pub async fn status(child: &Cluster) -> Result<(ManagedClusterStatus, SchedulableNodes), Error> {
     let mut usable = SchedulableNodes::new();
-    let api = Api::<Tolerant<Node>>::all(child.client());
-    let mut token = None;
+
     let mut counts = NodeStatistics::default();
     let mut capacity = Resources::default();
     let mut allocatable = Resources::default();
-    loop {
-        let page = child.request("list the nodes", api.list(&page_params(token))).await?;
-        for node in page.items {
-            usable.extend(node.object.as_ref().and_then(|node| Some((node.name_any(), schedulable(node)?))));
-            let Some(status) = node.object.map(|node| node.status.unwrap_or_default()) else {
-                counts.unknown_nodes += 1;
-                continue;
-            };
-            let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready");
-            match ready.map(|ready| ready.status.as_str()) {
-                Some("True") => counts.ready_nodes += 1,
-                Some("False") => counts.not_ready_nodes += 1,
-                Some(_) => counts.unknown_nodes += 1,
-                None => counts.lost_nodes += 1,
-            }
-            capacity.add(status.capacity);
-            allocatable.add(status.allocatable);
+    let add = |node: Tolerant<Node>| {
+        usable.extend(node.object.as_ref().and_then(|node| Some((node.name_any(), schedulable(node)?))));
+        let Some(status) = node.object.map(|node| node.status.unwrap_or_default()) else {
+            counts.unknown_nodes += 1;
+            return;
+        };
+        let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready");
+        match ready.map(|ready| ready.status.as_str()) {
+            Some("True") => counts.ready_nodes += 1,
+            Some("False") => counts.not_ready_nodes += 1,
+            Some(_) => counts.unknown_nodes += 1,
+            None => counts.lost_nodes += 1,
         }
-        token = continue_token(page.metadata.continue_);
-        if token.is_none() {
-            let node_statistics = Some(counts);
-            let capacity = capacity.sum();
-            let allocatable = allocatable.sum();
-            return Ok((
-                ManagedClusterStatus { node_statistics, capacity, allocatable, ..ManagedClusterStatus::default() },
-                usable,
-            ));
-        }
-    }
+        capacity.add(status.capacity);
+        allocatable.add(status.allocatable);
+    };
+    Collection::of::<Node>("child", child.client()).for_each(None, page_params(None), add).await?;
+    let status = ManagedClusterStatus {
+        node_statistics: Some(counts),
+        capacity: capacity.sum(),
+        allocatable: allocatable.sum(),
+        ..ManagedClusterStatus::default()
+    };
+    Ok((status, usable))
 }
 
 impl Resources {

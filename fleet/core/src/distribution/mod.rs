@@ -11,3 +11,5 @@ pub mod planner;
 pub mod selector;
 pub mod shadow;
 mod yaml;
+
+pub use yaml::depth;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::model::{Declaration, Endpoints, NotReady, Object, Readiness, Reason};
+use super::model::{Declaration, Endpoints, NotReady, Object, Readiness};
 use super::{ENDPOINTS_MAX, NAME_LABEL, NAMESPACE_LABEL};
 
 /// A ServiceExport, and the EndpointSlices of its Service.
@@ -38,7 +38,7 @@ pub fn plan<'a>(
                 "this Service's endpoints are not updated, because a cluster can export at most {ENDPOINTS_MAX} endpoints; \
                  export fewer Services"
             );
-            plan.conditions.push((export, Err(NotReady::new(Reason::TooManyEndpoints, message))));
+            plan.conditions.push((export, Err(NotReady::new("TooManyEndpoints", message))));
             continue;
         }
         total = after;
@@ -48,7 +48,7 @@ pub fn plan<'a>(
         plan.slices.extend(slices.iter().map(|slice| slice.copy(namespace, name, &all_labels)));
         let readiness = if slices.is_empty() {
             Err(NotReady::new(
-                Reason::NoService,
+                "NoService",
                 format!("no Service {name} with EndpointSlices exists in this namespace; create it"),
             ))
         } else {

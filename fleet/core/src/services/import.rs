@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::model::{Declaration, Endpoints, Metadata, NotReady, Object, Port, Readiness, Reason, Service};
+use super::model::{Declaration, Endpoints, Metadata, NotReady, Object, Port, Readiness, Service};
 use super::{ENDPOINTS_MAX, IMPORT_LABEL, NAME_LABEL, NAMESPACE_LABEL, SERVICE_LABEL, hash};
 use crate::names::is_dns_label;
 
@@ -82,10 +82,9 @@ pub fn plan<'a>(
     };
     for import in imports {
         let readiness = match derive_service(import) {
-            _ if sources.is_dedicated(&import.metadata.namespace) => Err(NotReady::new(
-                Reason::Invalid,
-                "a dedicated namespace cannot import Services; use another namespace",
-            )),
+            _ if sources.is_dedicated(&import.metadata.namespace) => {
+                Err(NotReady::new("Invalid", "a dedicated namespace cannot import Services; use another namespace"))
+            }
             Ok(mut service) if claim(&service) => {
                 let old = stored.services.iter().find(|old| old.metadata.key() == service.metadata.key());
                 service.body.spec.ip_families = old.map(|old| old.body.spec.ip_families.clone()).unwrap_or_default();
@@ -94,7 +93,7 @@ pub fn plan<'a>(
                 readiness
             }
             Ok(_) => Err(NotReady::new(
-                Reason::Conflict,
+                "Conflict",
                 "an older ServiceImport in this namespace has the same labels; delete one",
             )),
             Err(error) => {
@@ -104,7 +103,7 @@ pub fn plan<'a>(
                     wanted.services.push(service.clone());
                     wanted.slices.extend(slices_of(stored, service).cloned());
                 }
-                Err(NotReady::new(Reason::Invalid, error.to_string()))
+                Err(NotReady::new("Invalid", error.to_string()))
             }
         };
         conditions.push((import, readiness));
@@ -168,7 +167,7 @@ fn derive_slices(
                 let message = format!(
                     "the endpoints from {child} are not updated, because it exports more than {ENDPOINTS_MAX}; export fewer Services"
                 );
-                problem = Some(NotReady::new(Reason::TooManyEndpoints, message));
+                problem = Some(NotReady::new("TooManyEndpoints", message));
             }
             continue;
         }
@@ -179,7 +178,7 @@ fn derive_slices(
                  Service {0} endpoints, or in a dual-stack parent, set ipFamilyPolicy: PreferDualStack on {name}",
                 families.join(" and ")
             );
-            problem.get_or_insert(NotReady::new(Reason::IpFamilyMismatch, message));
+            problem.get_or_insert(NotReady::new("IPFamilyMismatch", message));
         }
         let labels = [(SERVICE_LABEL, name), (IMPORT_LABEL, &import.metadata.uid), (SOURCE_LABEL, child)];
         for slice in slices {
@@ -188,7 +187,7 @@ fn derive_slices(
                 let message = format!(
                     "the endpoints from {child} get no traffic; give spec.ports the names and protocols of the exported Service's ports"
                 );
-                problem.get_or_insert(NotReady::new(Reason::PortMismatch, message));
+                problem.get_or_insert(NotReady::new("PortMismatch", message));
             }
             wanted.push(slice.copy(namespace, name, &labels));
         }
@@ -196,7 +195,7 @@ fn derive_slices(
     match (problem, wanted[first..].iter().filter(is_served).map(Object::count_ready).sum::<usize>()) {
         (Some(problem), _) => Err(problem),
         (None, 0) => Err(NotReady::new(
-            Reason::NoEndpoints,
+            "NoEndpoints",
             format!("the Service {name} has no ready endpoints; check the ServiceExports and the pods in the children"),
         )),
         (None, count) if import.body.spec.ips.is_empty() => Ok(format!("endpoints of the Service {name}: {count}")),
@@ -242,9 +241,9 @@ mod tests {
 
     #[test]
     fn import_is_ready_only_with_ready_endpoints_of_a_matching_ip_family() {
-        assert_eq!(readiness(&["IPv4"], &[("IPv6", true)]).unwrap_err().reason.name(), "IPFamilyMismatch");
-        assert_eq!(readiness(&["IPv4", "IPv6"], &[("FQDN", true)]).unwrap_err().reason.name(), "IPFamilyMismatch");
-        assert_eq!(readiness(&["IPv4"], &[("IPv4", false), ("IPv6", true)]).unwrap_err().reason.name(), "NoEndpoints");
+        assert_eq!(readiness(&["IPv4"], &[("IPv6", true)]).unwrap_err().reason, "IPFamilyMismatch");
+        assert_eq!(readiness(&["IPv4", "IPv6"], &[("FQDN", true)]).unwrap_err().reason, "IPFamilyMismatch");
+        assert_eq!(readiness(&["IPv4"], &[("IPv4", false), ("IPv6", true)]).unwrap_err().reason, "NoEndpoints");
         assert!(readiness(&["IPv6"], &[("IPv4", true), ("IPv6", true)]).unwrap().ends_with(": 1"));
         assert!(readiness(&["IPv4", "IPv6"], &[("IPv6", true)]).is_ok());
     }

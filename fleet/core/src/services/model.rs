@@ -61,53 +61,16 @@ pub type Readiness = Result<String, NotReady>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct NotReady {
-    /// The condition's `reason`.
-    pub reason: Reason,
+    /// The condition's `reason`, in upper camel case.
+    pub reason: &'static str,
     /// The condition's `message`, which says what to do.
     pub message: String,
 }
 
-/// The reasons of a false condition `Ready`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    /// An older ServiceImport names the same Service.
-    Conflict,
-    /// The API server has refused a write.
-    Failed,
-    /// The ServiceImport is malformed or unsupported.
-    Invalid,
-    /// The derived Service has none of the endpoints' IP families.
-    IpFamilyMismatch,
-    /// No child has a ready endpoint.
-    NoEndpoints,
-    /// The exported Service does not exist.
-    NoService,
-    /// The ServiceImport has none of the endpoints' ports.
-    PortMismatch,
-    /// A child exceeds its limit of endpoints.
-    TooManyEndpoints,
-}
-
 impl NotReady {
     /// A problem with its reason and its message.
-    pub fn new(reason: Reason, message: impl Into<String>) -> Self {
+    pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
         NotReady { reason, message: message.into() }
-    }
-}
-
-impl Reason {
-    /// The name in conditions and events.
-    pub fn name(self) -> &'static str {
-        match self {
-            Reason::Conflict => "Conflict",
-            Reason::Failed => "Failed",
-            Reason::Invalid => "Invalid",
-            Reason::IpFamilyMismatch => "IPFamilyMismatch",
-            Reason::NoEndpoints => "NoEndpoints",
-            Reason::NoService => "NoService",
-            Reason::PortMismatch => "PortMismatch",
-            Reason::TooManyEndpoints => "TooManyEndpoints",
-        }
     }
 }
 

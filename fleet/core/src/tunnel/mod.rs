@@ -1,16 +1,20 @@
 //! The limits and decisions of the tunnel. Points in time are durations since an origin that the caller chooses.
 
-mod rate;
 mod registry;
 mod target;
 mod unread;
 
 use std::time::Duration;
 
-pub use rate::{BURST_SECONDS, REQUESTS_PER_SECOND, RateLimit};
 pub use registry::{Registry, TunnelId, TunnelRefusal};
 pub use target::{InvalidTarget, Target};
 pub use unread::{FULL_WINDOW_TIMEOUT, Overflow, STALL_TIMEOUT, UNREAD_BYTES_MAX, Unread, UnreadPolicy};
+
+/// The highest sustained rate for each cluster and kind of traffic.
+pub const REQUESTS_PER_SECOND: u32 = 200;
+
+/// The burst size, in seconds of traffic at the sustained rate.
+pub const BURST_SECONDS: u32 = 2;
 
 /// Open streams per tunnel.
 pub const STREAMS_MAX: usize = 256;

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use crate::child::Child;
 use crate::error::{Error, Result};
 use crate::heir::Heir;
-use crate::ledger::{self, Request};
+use crate::ledger;
 use crate::observer::invalidate_observation;
 use crate::parent::Parent;
 use crate::removal::replacements;
@@ -161,11 +161,9 @@ async fn deploy(parent: &Parent, child: &Child, description: &mut Description) -
 /// Records the spec in the child's ledger, unless it is older than the one there.
 async fn accept(parent: &Parent, child: &Child, description: &mut Description) -> Result<()> {
     let spec = &description.spec;
-    let request = Request {
-        digest: if spec.uninstall { UNINSTALLED.to_owned() } else { hash(json!(spec.raw).to_string()) },
-        accepted_at: description.status.as_ref().and_then(|status| status.accepted_at),
-    };
-    let acceptance = ledger::accept(parent, child, description, request).await?;
+    let digest = if spec.uninstall { UNINSTALLED.to_owned() } else { hash(json!(spec.raw).to_string()) };
+    let accepted_at = description.status.as_ref().and_then(|status| status.accepted_at);
+    let acceptance = ledger::accept(parent, child, description, digest, accepted_at).await?;
     if acceptance.is_forgotten {
         *description = parent.write_status(description, json!({"jobs": jobs_as_run(description)})).await?;
     }

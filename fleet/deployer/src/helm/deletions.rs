@@ -18,7 +18,7 @@ use serde_json::json;
 use crate::child::Child;
 use crate::error::{Error, Result};
 use crate::parent::Parent;
-use crate::removal::{self, DeletionDecisions, FoundObject, Remover, holders, replacements};
+use crate::removal::{self, DeletionDecisions, Forbidden, FoundObject, Remover, holders, replacements};
 use crate::resources::Resources;
 use crate::storage::{Contents, Storage};
 
@@ -100,6 +100,20 @@ impl<'a> Deletions<'a> {
             Some(manifest) => self.storage().edit(self.number, None, Some(manifest)).await,
             None => Ok(()),
         }
+    }
+
+    /// Fails until the charts that replace this one serve.
+    pub async fn await_new_charts(&self) -> Result<()> {
+        replacements::await_new_charts(self.parent, self.child, self.release, &self.objects()).await
+    }
+
+    /// Retires the objects that this failed installation has created, because Helm forgets them when it installs again.
+    pub async fn retire_created_objects(&self) -> Result<()> {
+        // Objects that are older than the HelmRelease were adopted. The revision of the first attempt may be gone.
+        let since = self.release.metadata.creation_timestamp.as_ref().map(|time| time.0);
+        let found = removal::find(self.child, &self.objects(), Forbidden::Skip).await?;
+        let created = found.iter().filter(|it| it.live.created.parse().ok() >= since).map(|it| &it.live.id);
+        self.record(created.chain(self.retired()).collect(), self.replacements().iter().collect()).await
     }
 
     /// Prepares the uninstallation, and returns the objects that Helm is to delete.

@@ -100,6 +100,9 @@ impl<'a> Operation<'a> {
         let Some(number) = history.0.last().map(|latest| latest.number) else { return Ok(()) };
         if !history.is_uninstalled() {
             let mut deletions = self.deletions(number).await?;
+            if !history.is_uninstalling() {
+                Box::pin(deletions.await_new_charts()).await?;
+            }
             let objects = Box::pin(deletions.before_uninstall()).await?;
             let waits = self.spec.options.wait && deletions.runs_hook("post-delete");
             if let Err(error) = self.run_uninstall([("--keep-history", true), ("--wait", waits)]).await {
@@ -171,6 +174,9 @@ impl<'a> Operation<'a> {
             && history.0.is_empty()
             && self.child.get_metadata("read the target namespace", &path).await?.is_none();
         flags.extend(enabled([("--create-namespace", creates_namespace), ("--wait", options.atomic)]));
+        if let Some(failed) = history.0.last().filter(|failed| failed.digest != digest(self.spec)) {
+            self.deletions(failed.number).await?.retire_created_objects().await?;
+        }
         // Retry an unfinished installation with `--replace`, because an upgrade would skip the install hooks. Prune old
         // revisions here, because `helm install` does not.
         flags.push("--replace".into());

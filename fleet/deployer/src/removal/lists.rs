@@ -22,9 +22,7 @@ const MAX_KINDS: usize = 2000;
 
 /// All objects in a namespace, except events.
 pub(super) async fn namespace(child: &Child, name: &str) -> Result<Option<Vec<LiveObject>>> {
-    let Some(groups) = none_if_refused(child.get("read /apis", "/apis").await)?.flatten() else { return Ok(None) };
-    let versions = ["v1"].into_iter().chain(items(&groups["groups"]).flat_map(versions));
-    let Some(mut kinds) = kinds(child, Vec::from_iter(versions)).await? else { return Ok(None) };
+    let Some(mut kinds) = kinds_of(child, |_| true).await? else { return Ok(None) };
     kinds.retain(|kind| kind.is_namespaced && kind.plural != "events");
     let scope = format!("/namespaces/{name}");
     let mut objects = Vec::new();
@@ -54,6 +52,14 @@ pub(super) async fn instances(child: &Child, crd: &str) -> Result<Option<Vec<Liv
     }
 }
 
+/// The kinds of the API groups that `is_wanted` selects by name.
+pub(crate) async fn kinds_of(child: &Child, is_wanted: impl Fn(&str) -> bool) -> Result<Option<Vec<ServedKind>>> {
+    let Some(list) = none_if_refused(child.get("read /apis", "/apis").await)?.flatten() else { return Ok(None) };
+    let mut wanted = Vec::from_iter(is_wanted("").then_some("v1"));
+    wanted.extend(items(&list["groups"]).filter(|it| it["name"].as_str().is_some_and(&is_wanted)).flat_map(versions));
+    kinds(child, wanted).await
+}
+
 /// The unfinished pods in a namespace, and the objects that each needs.
 pub(super) async fn pods(child: &Child, namespace: &str) -> Result<Option<Vec<(LiveObject, Vec<Feed>)>>> {
     let path =
@@ -76,10 +82,10 @@ pub(super) fn none_if_refused<T>(result: Result<T>) -> Result<Option<T>> {
 }
 
 /// A kind whose objects can be listed and deleted.
-struct ServedKind {
+pub(crate) struct ServedKind {
     /// The API version and the kind.
-    id: Feed,
-    plural: String,
+    pub id: Feed,
+    pub plural: String,
     is_namespaced: bool,
 }
 

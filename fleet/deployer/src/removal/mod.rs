@@ -3,7 +3,7 @@
 mod dependents;
 mod found;
 pub(crate) mod holders;
-mod lists;
+pub(crate) mod lists;
 pub(crate) mod replacements;
 
 use std::collections::BTreeSet;

@@ -17,7 +17,7 @@ use common_apiserver::limits::check_size;
 use common_apiserver::path;
 use common_apiserver::proxy::Credentials;
 use common_apiserver::status::{Result, Status, document};
-use common_http::{Limits, Peer};
+use common_http::{Limits, Peer, ServerCertificate};
 use common_runtime::Shutdown;
 use futures_util::FutureExt;
 use http::{Method, StatusCode};
@@ -34,7 +34,7 @@ use crate::tunnel::Tunnels;
 pub type Args = common_apiserver::ServingArgs;
 
 /// The served groups with their versions.
-const GROUPS: [(&str, &str); 2] = [(GROUP, VERSION), (shadow::GROUP, shadow::VERSION)];
+pub const GROUPS: [(&str, &str); 2] = [(GROUP, VERSION), (shadow::GROUP, shadow::VERSION)];
 
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
@@ -50,7 +50,14 @@ struct Server {
 }
 
 /// Serves until the shutdown, whether or not this replica leads.
-pub async fn serve(args: Args, shadow: Shadow, hub: Hub, tunnels: Tunnels, shutdown: Shutdown) -> anyhow::Result<()> {
+pub async fn serve(
+    args: Args,
+    certificate: ServerCertificate,
+    shadow: Shadow,
+    hub: Hub,
+    tunnels: Tunnels,
+    shutdown: Shutdown,
+) -> anyhow::Result<()> {
     common_http::raise_open_file_limit();
     let trust = Arc::new(Trust::new(args.client_ca_file.clone(), Some(hub.client.clone()))?);
     let server = Server {
@@ -66,7 +73,7 @@ pub async fn serve(args: Args, shadow: Shadow, hub: Hub, tunnels: Tunnels, shutd
         .fallback(handle_and_log)
         .with_state(Arc::new(server));
     tokio::select! {
-        served = common_apiserver::serve(&args, router, LIMITS, shutdown) => Ok(served?),
+        served = common_apiserver::serve(&args, certificate, router, LIMITS, shutdown) => Ok(served?),
         never = trust.follow().then(|()| pending()) => never,
     }
 }

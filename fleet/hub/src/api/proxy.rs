@@ -43,7 +43,7 @@ pub async fn forward(
             .ok_or_else(|| not_reported("CA in status.caCertificate"))?;
     }
     let outgoing = OutgoingRequest::new(request, &target, &path, credentials)?;
-    outgoing.send(sockets.tunnels.connect(id, &target.address()).await?).await
+    outgoing.send(sockets.tunnels.connect(id, &target.address(), Traffic::Proxy).await?).await
 }
 
 fn api_server(cluster: &ManagedCluster) -> Result<Target> {

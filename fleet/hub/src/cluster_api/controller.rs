@@ -41,15 +41,7 @@ impl Args {
 /// Runs the Cluster API controller whenever the cluster's role allows writes. Never returns.
 pub async fn run(args: &Args, hub: &Hub) {
     let Some(file) = &args.cluster_api_kubeconfig else { return pending().await };
-    let mut writable = hub.writable.subscribe();
-    loop {
-        let may_write = *writable.borrow_and_update();
-        tokio::select! {
-            biased;
-            _ = writable.changed() => {}
-            () = run_controller(file), if may_write => {}
-        }
-    }
+    hub.while_writable(async || run_controller(file).await).await;
 }
 
 /// The outcome of the last write to a namespace.

@@ -5,13 +5,15 @@ use std::path::Path;
 
 use anyhow::{Context, Result, anyhow};
 use common_kube::Cluster;
-use common_kube::paging::{continue_token, page_params};
-use etcd_sync_fleet_api::{MetadataOf, Tolerant};
+use common_kube::paging::page_params;
+use etcd_sync_fleet_api::{Collection, MetadataOf, Tolerant};
+use etcd_sync_fleet_core::distribution::planner::Stored;
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, NotUsed, Object, Patch, PatchParams, TypeMeta};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, TypeMeta};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::settings::Settings;
@@ -43,25 +45,13 @@ impl Management {
     /// The namespaces that have a Cluster in the phase Provisioned.
     pub async fn provisioned_namespaces(&self) -> Result<BTreeSet<String>> {
         let kind = GroupVersionKind::gvk(CLUSTER_GROUP, &self.preferred_version(CLUSTER_GROUP).await?, "Cluster");
-        let api = Api::<Tolerant<Object<Option<NotUsed>, ClusterStatus>>>::all_with(
-            self.0.client(),
-            &ApiResource::from_gvk(&kind),
-        );
+        let clusters = Collection::new("management cluster", self.0.client(), ApiResource::from_gvk(&kind));
         let mut namespaces = BTreeSet::new();
-        let mut token = None;
-        loop {
-            let page = self.0.request("list Clusters", api.list(&page_params(token))).await?;
-            for cluster in page.items {
-                if cluster.object.and_then(|cluster| cluster.status).is_some_and(|status| status.phase == "Provisioned")
-                {
-                    namespaces.extend(cluster.metadata.namespace);
-                }
-            }
-            token = continue_token(page.metadata.continue_);
-            if token.is_none() {
-                return Ok(namespaces);
-            }
-        }
+        let add = |cluster: Stored<IgnoredAny, ClusterStatus>| {
+            namespaces.extend((cluster.status.phase == "Provisioned").then_some(cluster.metadata.namespace));
+        };
+        clusters.for_each(None, page_params(None), add).await?;
+        Ok(namespaces)
     }
 
     /// Reads the settings for new agents.

@@ -48,15 +48,7 @@ pub async fn run(args: &Args, hub: &Hub, parent: &Cluster) {
     let settings = Settings { delay_ms: args.uninstall_delay.as_millis() as i64, has_brake: args.uninstall_brake };
     let services = hub.gates.multi_cluster_service;
     let reader = Reader { parent, reserved_namespace: &args.reserved_namespace, services, settings };
-    let mut writable = hub.writable.subscribe();
-    loop {
-        let may_write = *writable.borrow_and_update();
-        tokio::select! {
-            biased;
-            _ = writable.changed() => {}
-            () = run_workers(&reader), if may_write => {}
-        }
-    }
+    hub.while_writable(async || run_workers(&reader).await).await;
 }
 
 async fn run_workers(reader: &Reader<'_>) {

@@ -2,15 +2,13 @@
 
 use anyhow::Result;
 use etcd_sync_fleet_api::apps::{self, HelmChartSpec, OverrideSpec};
+use etcd_sync_fleet_api::{Collection, MetadataOf};
 use etcd_sync_fleet_core::distribution::planner::{
     AllSubscriptions, History, Input, MissingInput, Stored, Subscription,
 };
-use kube::Resource;
 use kube::api::ListParams;
-use kube::core::Request;
 
 use super::read::Reader;
-use crate::pages;
 
 /// Objects per page of a metadata-only list.
 const METADATA_PAGE_SIZE: u32 = 250;
@@ -47,17 +45,10 @@ impl Reader<'_> {
         let all = ListParams::default();
         let add = |layer: Stored<OverrideSpec>| history.selectors.extend(layer.spec.and_then(|it| it.cluster_affinity));
         self.list::<apps::Globalization, _>(None, &all, add).await?;
-        let bases = Request::new(apps::Base::url_path(&(), None));
+        let bases = Collection::of::<MetadataOf<apps::Base>>("parent", self.parent.client());
         let add =
             |base: Stored<()>| history.bases.entry(base.metadata.namespace.clone()).or_default().push(base.metadata);
-        pages::for_each(
-            &self.parent.client(),
-            "bases",
-            all.limit(METADATA_PAGE_SIZE),
-            |params| bases.list_metadata(params),
-            add,
-        )
-        .await?;
+        bases.for_each(None, all.limit(METADATA_PAGE_SIZE), add).await?;
         Ok(history)
     }
 }

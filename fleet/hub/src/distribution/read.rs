@@ -5,22 +5,19 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use anyhow::{Result, bail, ensure};
 use common_kube::Cluster;
 use common_text::names::NameRule;
-use etcd_sync_fleet_api::ManagedCluster;
 use etcd_sync_fleet_api::apps::{self, Feed, OverrideSpec, Raw, Reference, hub_deploys};
 use etcd_sync_fleet_api::link::{LINK_NAME, UntrustedLink};
+use etcd_sync_fleet_api::{Collection, ManagedCluster};
 use etcd_sync_fleet_core::distribution::capacity::Resources;
 use etcd_sync_fleet_core::distribution::names::{self, CONFIG_KIND_LABEL, CONFIG_NAME_LABEL, CONFIG_NAMESPACE_LABEL};
 use etcd_sync_fleet_core::distribution::planner::{self, Input, Installed, Settings, Source, Stored};
 use etcd_sync_fleet_core::names::{DEPLOYER_SECRET, is_dns_label};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::api::{GetParams, ListParams};
-use kube::core::Request;
+use kube::api::ListParams;
 use kube::{Resource, ResourceExt};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-
-use crate::pages;
 
 /// The kind of feed that service discovery provides.
 pub const SERVICE_IMPORT: &str = "ServiceImport";
@@ -254,12 +251,7 @@ impl Reader<'_> {
         if !is_valid(name) {
             return Ok(None);
         }
-        let request = Request::new(K::url_path(&(), Some(&name.namespace))).get(&name.name, &GetParams::default())?;
-        let what = format!("read the {} {name}", K::kind(&()));
-        match self.parent.request(&what, self.parent.client().request_text(request)).await {
-            Err(error) if error.status() == Some(404) => Ok(None),
-            response => pages::parse(&what, &response?),
-        }
+        Ok(Collection::of::<K>("parent", self.parent.client()).get(&name.namespace, &name.name).await?)
     }
 
     pub(super) async fn list<K: Resource<DynamicType = ()>, T: DeserializeOwned>(
@@ -268,10 +260,8 @@ impl Reader<'_> {
         params: &ListParams,
         on_item: impl FnMut(T),
     ) -> Result<()> {
-        let request = Request::new(K::url_path(&(), namespace));
-        let client = self.parent.client();
-        let params = params.clone().limit(PAGE_SIZE);
-        pages::for_each(&client, &K::plural(&()), params, |params| request.list(params), on_item).await
+        let collection = Collection::of::<K>("parent", self.parent.client());
+        Ok(collection.for_each(namespace, params.clone().limit(PAGE_SIZE), on_item).await?)
     }
 }
 

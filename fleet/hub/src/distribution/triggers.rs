@@ -8,7 +8,7 @@ use etcd_sync_fleet_api::apps::{
     Base, Description, Globalization, HelmChart, HelmRelease, Localization, Manifest, Reference, Subscription,
 };
 use etcd_sync_fleet_api::services::{EndpointSlice, watch_changes};
-use etcd_sync_fleet_api::{ManagedCluster, MetadataOf, StateLog};
+use etcd_sync_fleet_api::{ManagedCluster, MetadataOf};
 use etcd_sync_fleet_core::distribution::names::{CONFIG_NAME_LABEL, label_value};
 use etcd_sync_fleet_core::distribution::planner::Origin;
 use futures_util::stream::{BoxStream, select_all};
@@ -16,12 +16,11 @@ use futures_util::{Stream, StreamExt};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ObjectMeta;
 use kube::runtime::watcher::{Config, Event};
-use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use super::read::{Reader, summary};
-use crate::cache::{WatchBackoff, log_watch_error};
+use crate::cache::watch_events;
 
 /// The Subscriptions that a change can affect.
 pub enum Trigger {
@@ -89,23 +88,14 @@ fn watch<K>(api: Api<K>, labels: &str, mut trigger: impl FnMut(K, bool) -> Optio
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
 {
-    let mut log = StateLog::default();
     let on_event = move |event| {
         ready(match event {
-            Ok(Event::Init) => None,
-            Ok(Event::InitApply(object) | Event::Apply(object)) => trigger(object, false),
-            Ok(Event::Delete(object)) => trigger(object, true),
-            // Plan all Subscriptions after a relist, because a list does not show the objects that were deleted
-            // meanwhile.
-            Ok(Event::InitDone) => {
-                log.record_success();
-                Some(Trigger::All)
-            }
-            Err(error) => {
-                log_watch_error(&mut log, &K::plural(&()), &error);
-                None
-            }
+            Event::Init => None,
+            Event::InitApply(object) | Event::Apply(object) => trigger(object, false),
+            Event::Delete(object) => trigger(object, true),
+            // Plan all Subscriptions after a relist, because a list does not show the objects that were deleted meanwhile.
+            Event::InitDone => Some(Trigger::All),
         })
     };
-    watcher(api, Config::default().labels(labels)).backoff(WatchBackoff::default()).filter_map(on_event).boxed()
+    watch_events(api, Config::default().labels(labels)).filter_map(on_event).boxed()
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use common_runtime::clock;
 use common_runtime::retry::{Backoff, jitter};
+use common_runtime::{clock, lock};
 use etcd_sync_fleet_api::StateLog;
 use etcd_sync_fleet_api::apps::{Feed, Reference};
 use etcd_sync_fleet_core::distribution::names::{PAUSE_ANNOTATION, label_value};
@@ -60,8 +60,8 @@ impl Worker {
     /// Whether a trigger for several Subscriptions includes this one.
     pub fn is_affected(&self, trigger: &Trigger) -> bool {
         match trigger {
-            Trigger::Feed(name) => self.feeds().iter().any(|feed| label_value(&feed.name) == *name),
-            Trigger::Services => self.feeds().iter().any(|feed| feed.kind == SERVICE_IMPORT),
+            Trigger::Feed(name) => lock(&self.feeds).iter().any(|feed| label_value(&feed.name) == *name),
+            Trigger::Services => lock(&self.feeds).iter().any(|feed| feed.kind == SERVICE_IMPORT),
             Trigger::Peers => self.reads_peers.load(Ordering::Relaxed),
             Trigger::All | Trigger::Subscription(_) => true,
         }
@@ -100,7 +100,7 @@ impl Worker {
         let subscription = reader.subscription(name).await?;
         let spec = subscription.as_ref().and_then(|subscription| subscription.spec.as_ref());
         // The feeds are recorded before they are read, so that no change is missed.
-        *self.feeds() = spec.map(|spec| spec.feeds.clone()).unwrap_or_default();
+        *lock(&self.feeds) = spec.map(|spec| spec.feeds.clone()).unwrap_or_default();
         let plan = match self.read_and_plan(reader, name, subscription.clone(), started_ms, delays).await {
             Ok(Some(plan)) => plan,
             Ok(None) => return Ok(Outcome::Gone),
@@ -163,10 +163,6 @@ impl Worker {
     /// Clears the pending trigger, and returns whether there was one.
     fn take_trigger(&self) -> bool {
         self.changed.notified().now_or_never().is_some()
-    }
-
-    fn feeds(&self) -> MutexGuard<'_, Vec<Feed>> {
-        self.feeds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use common_kube::Cluster;
-use etcd_sync_fleet_api::{apps, publish_event};
+use etcd_sync_fleet_api::{apps, publish_event, warning};
 use etcd_sync_fleet_core::distribution::planner::{Action, Change, Event, Kind, Plan, Stored, Subscription};
 use etcd_sync_fleet_core::names::FIELD_MANAGER;
 use futures_util::{StreamExt, stream};
@@ -122,15 +122,9 @@ fn resource(kind: Kind) -> ApiResource {
 
 /// Publishes an event. A failure must not stop the plan, because a namespace that is being deleted accepts no events.
 async fn publish(parent: &Cluster, object: &ObjectReference, event: &Event) {
-    let event = events::Event {
-        type_: if event.is_warning { EventType::Warning } else { EventType::Normal },
-        reason: event.reason.to_owned(),
-        note: Some(event.message.clone()),
-        action: "Distribute".to_owned(),
-        secondary: None,
-    };
-    let publishing = publish_event(parent.client(), "etcd-sync-hub", object, event);
-    if let Err(error) = parent.request("publish an Event", publishing).await {
+    let type_ = if event.is_warning { EventType::Warning } else { EventType::Normal };
+    let event = events::Event { type_, ..warning(event.reason, "Distribute", &event.message) };
+    if let Err(error) = publish_event("parent", parent.client(), "etcd-sync-hub", object, event).await {
         debug!("{error}");
     }
 }

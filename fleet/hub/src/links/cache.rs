@@ -1,11 +1,12 @@
 //! Watches the Links of all namespaces. Unlike a reflector, it keeps a bounded amount of data for each cluster.
 
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use common_runtime::clock::now_ms;
+use common_runtime::lock;
 use common_runtime::retry::Backoff;
 use common_text::causes;
 use etcd_sync_fleet_api::link::UntrustedLink;
@@ -45,7 +46,7 @@ impl Cache {
     pub fn overview(&self, hub: &Hub) -> Option<Overview> {
         let clusters = hub.is_synced().then(|| hub.clusters())?;
         let clusters = clusters.iter().map(|cluster| source::cluster(cluster, hub.last_heartbeat(cluster))).collect();
-        let contents = self.lock();
+        let contents = lock(&self.0);
         let is_current = contents.is_listed && contents.failed_at.is_none_or(|at| at.elapsed() < OUTAGE_GRACE);
         is_current.then(|| Overview::new(&contents.index, clusters, now_ms().get()))
     }
@@ -57,7 +58,7 @@ impl Cache {
         let mut failures = 0_u64;
         loop {
             let Err(error) = self.watch(client).await;
-            self.lock().failed_at.get_or_insert_with(|| {
+            lock(&self.0).failed_at.get_or_insert_with(|| {
                 failures = 0;
                 backoff.reset();
                 Instant::now()
@@ -92,16 +93,16 @@ impl Cache {
                     source::insert(&mut listed, &link);
                     // A child with many Links makes the list slow. Extend the grace period while the list progresses,
                     // so that the old index is still served.
-                    if let Some(at) = self.lock().failed_at.as_mut().filter(|at| at.elapsed() < OUTAGE_GRACE) {
+                    if let Some(at) = lock(&self.0).failed_at.as_mut().filter(|at| at.elapsed() < OUTAGE_GRACE) {
                         *at = Instant::now();
                     }
                 }
                 Event::InitDone => {
-                    *self.lock() = Contents { index: std::mem::take(&mut listed), is_listed: true, failed_at: None }
+                    *lock(&self.0) = Contents { index: std::mem::take(&mut listed), is_listed: true, failed_at: None }
                 }
-                Event::Apply(link) => source::insert(&mut self.lock().index, &link),
+                Event::Apply(link) => source::insert(&mut lock(&self.0).index, &link),
                 Event::Delete(link) => {
-                    self.lock().index.remove(&link.namespace().unwrap_or_default(), &link.name_any())
+                    lock(&self.0).index.remove(&link.namespace().unwrap_or_default(), &link.name_any())
                 }
             }
         }
@@ -109,17 +110,13 @@ impl Cache {
 
     /// Relists one namespace whose Links were dropped at the per-cluster limit, if there is room for them now.
     async fn relist_incomplete_namespace(&self, client: &Client) -> Result<()> {
-        let Some(namespace) = self.lock().index.next_incomplete() else { return Ok(()) };
+        let Some(namespace) = lock(&self.0).index.next_incomplete() else { return Ok(()) };
         let api = Api::<UntrustedLink>::namespaced(client.clone(), &namespace);
         let params = ListParams::default().limit(LINKS_PER_CLUSTER_MAX as u32 + 1);
         let links = common_kube::request("parent", "list Links", api.list(&params)).await?;
-        let index = &mut self.lock().index;
+        let index = &mut lock(&self.0).index;
         index.clear(&namespace);
         links.iter().for_each(|link| source::insert(index, link));
         Ok(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Contents> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

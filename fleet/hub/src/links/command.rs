@@ -1,18 +1,18 @@
 //! `etcd-sync-hub links`. It reads the API server, so it needs no access to a running hub.
 
-use std::fmt::Debug;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use common_kube::paging::{continue_token, page_params};
 use common_kube::request;
 use common_runtime::clock::now_ms;
 use common_text::{UnixMs, count, escape, escape_json, moment, short_age, wide_table, wrap};
+use etcd_sync_fleet_api::Collection;
 use etcd_sync_fleet_api::cluster::{Lease, ManagedCluster};
 use etcd_sync_fleet_core::link::{Cluster, Health, Index, Overview, Row, Summary, truncate};
 use etcd_sync_fleet_core::names::AGENT_LEASE;
 use futures_util::{StreamExt, stream};
+use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
@@ -52,26 +52,16 @@ pub async fn list(args: ListArgs, client: Client) -> Result<ExitCode> {
     }))
 }
 
-async fn for_each<K>(client: &Client, mut visit: impl FnMut(K)) -> Result<()>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-{
-    let api = Api::<K>::all(client.clone());
-    let mut token = None;
-    let kind = K::kind(&());
-    loop {
-        let params = page_params(token).limit(PAGE_SIZE);
-        let page = match request("parent", &format!("list {kind}s"), api.list(&params)).await {
-            Err(error) if error.status() == Some(404) => {
-                bail!("this cluster does not serve {kind}s: pass the parent's --kubeconfig, or install the hub")
-            }
-            page => page?,
-        };
-        page.items.into_iter().for_each(&mut visit);
-        token = continue_token(page.metadata.continue_);
-        if token.is_none() {
-            return Ok(());
+async fn for_each<K: Resource<DynamicType = ()> + DeserializeOwned>(
+    client: &Client,
+    visit: impl FnMut(K),
+) -> Result<()> {
+    let params = ListParams::default().limit(PAGE_SIZE);
+    match Collection::of::<K>("parent", client.clone()).for_each(None, params, visit).await {
+        Err(error) if error.status() == Some(404) => {
+            bail!("this cluster does not serve {}s: pass the parent's --kubeconfig, or install the hub", K::kind(&()))
         }
+        result => Ok(result?),
     }
 }
 

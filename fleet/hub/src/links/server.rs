@@ -1,16 +1,17 @@
 //! The listener for the page, the metrics and the probes.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
+use common_http::Peer;
 use common_http::assets::{asset, file};
 use common_http::auth::{Authentication, Realm, TokenAuth};
 use common_http::host::{UnknownHost, check_host};
@@ -98,7 +99,12 @@ fn router(server: &Arc<Server>) -> Router {
 }
 
 /// Requires the token if there is one. Otherwise it requires a known host name, which prevents DNS rebinding.
-async fn authorize(State(server): State<Arc<Server>>, request: Request, next: Next) -> Response {
+async fn authorize(
+    State(server): State<Arc<Server>>,
+    Extension(peer): Extension<Peer>,
+    request: Request,
+    next: Next,
+) -> Response {
     match server.auth.authenticate(&request) {
         Err(error) => return server.auth.unavailable(&error),
         Ok(Authentication::Anonymous) => return server.auth.challenge(request.uri(), request.headers()),
@@ -106,9 +112,19 @@ async fn authorize(State(server): State<Arc<Server>>, request: Request, next: Ne
             let advice = format!("unknown host name: start the hub with --token-file or --allowed-host={name}\n");
             return text(StatusCode::FORBIDDEN, advice);
         }
+        Ok(Authentication::Disabled) if needs_token(request.uri().path(), peer.address, &server.allowed_hosts) => {
+            let advice = "without a token, the page is served only on loopback: use `kubectl port-forward`, or set \
+                          hub.tokenSecret or --token-file\n";
+            return text(StatusCode::FORBIDDEN, advice);
+        }
         Ok(_) => {}
     }
     next.run(request).await
+}
+
+/// Whether a client must not be served without a token. Setting a public host name publishes the page on purpose.
+fn needs_token(path: &str, client: IpAddr, allowed_hosts: &[String]) -> bool {
+    path != "/metrics" && !client.to_canonical().is_loopback() && allowed_hosts.is_empty()
 }
 
 async fn links(State(server): State<Arc<Server>>) -> Response {
@@ -137,5 +153,20 @@ async fn ready(State(server): State<Arc<Server>>) -> Response {
         text(StatusCode::OK, "ok\n")
     } else {
         text(StatusCode::SERVICE_UNAVAILABLE, "the ManagedClusters have not been listed yet\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_hosts_get_only_the_metrics_without_a_token() {
+        let is_refused = |path, client: &str| needs_token(path, client.parse().unwrap(), &[]);
+        assert!(is_refused("/", "192.0.2.1") && is_refused("/api/subscriptions", "::ffff:192.0.2.1"));
+        assert!(
+            !is_refused("/", "::ffff:127.0.0.1") && !is_refused("/", "::1") && !is_refused("/metrics", "192.0.2.1")
+        );
+        assert!(!needs_token("/", [192, 0, 2, 1].into(), &["fleet.example".into()]));
     }
 }

@@ -1,17 +1,14 @@
 //! A child's service account, its permissions and its tokens.
 
-use std::time::Duration;
-
-use anyhow::{Context, Result};
+use anyhow::Result;
 use common_kube::Cluster;
 use etcd_sync_fleet_api::{Gates, ManagedCluster, MetadataOf};
 use etcd_sync_fleet_core::distribution::names::GROUP as APPS;
 use etcd_sync_fleet_core::names;
 use etcd_sync_fleet_core::registration::agent::request_names;
-use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
-use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::{Value, json};
 
@@ -59,31 +56,12 @@ impl Access<'_> {
         let replaced_accounts_query = ListParams::default()
             .labels(&format!("{}={id}", names::CLUSTER_ID_LABEL))
             .fields(&format!("metadata.name!={account},metadata.name!=default"));
-        let accounts = self.accounts();
+        let accounts = Api::<ServiceAccount>::namespaced(self.parent.client(), &self.namespace.name_any());
         let params = DeleteParams::default();
         self.parent
             .request("delete replaced service accounts", accounts.delete_collection(&params, &replaced_accounts_query))
             .await?;
         Ok(())
-    }
-
-    /// Requests a token, and returns it with its lifetime, which the API server may have shortened.
-    pub async fn token(&self, lifetime: Duration) -> Result<(String, Duration)> {
-        let spec =
-            TokenRequestSpec { expiration_seconds: Some(lifetime.as_secs() as i64), ..TokenRequestSpec::default() };
-        let request = TokenRequest { spec: Some(spec), ..TokenRequest::default() };
-        let accounts = self.accounts();
-        let name = self.cluster.service_account();
-        let params = PostParams::default();
-        let response =
-            self.parent.request("request a token", accounts.create_token_request(&name, &params, &request)).await?;
-        let token = response.status.and_then(|status| status.token).context("the API server returned no token")?;
-        let granted_seconds = response.spec.and_then(|spec| spec.expiration_seconds);
-        Ok((token, granted_seconds.map_or(lifetime, |seconds| Duration::from_secs(seconds.unsigned_abs()))))
-    }
-
-    fn accounts(&self) -> Api<ServiceAccount> {
-        Api::namespaced(self.parent.client(), &self.namespace.name_any())
     }
 
     async fn apply<K: Resource<DynamicType = ()>>(&self, scope: Scope, name: &str, content: Value) -> Result<()> {

@@ -12,13 +12,13 @@ use std::sync::Arc;
 
 pub use args::RegistrationArgs;
 use common_kube::Cluster;
-use etcd_sync_fleet_api::{ClusterRegistrationRequest, StateLog};
+use etcd_sync_fleet_api::{ClusterRegistrationRequest, StateLog, WatchBackoff};
 use futures_util::{StreamExt, stream};
 use kube::Api;
 use kube::runtime::{Controller, controller, watcher};
 use reconcile::Reconciler;
 
-use crate::cache::{WatchBackoff, log_watch_error};
+use crate::cache::log_watch_error;
 use crate::context::Hub;
 
 /// The number of tokens that are renewed at once.
@@ -26,19 +26,9 @@ const CONCURRENCY: u16 = 16;
 
 /// Serves the requests, and maintains the children's Secrets. Never returns.
 pub async fn run(args: &RegistrationArgs, hub: &Hub, parent: &Cluster) {
-    tokio::join!(serve_requests(args, hub, parent), secret::run(hub));
-}
-
-/// Runs the registration controller and restarts it on every role change, so a promotion renews all tokens.
-async fn serve_requests(args: &RegistrationArgs, hub: &Hub, parent: &Cluster) {
-    let mut writable = hub.writable.subscribe();
-    loop {
-        tokio::select! {
-            biased;
-            _ = writable.changed() => {}
-            () = run_controller(args, hub, parent) => {}
-        }
-    }
+    // The restart makes a promotion renew all tokens.
+    let requests = hub.restart_on_role_change(async |_| run_controller(args, hub, parent).await);
+    tokio::join!(requests, secret::run(hub));
 }
 
 async fn run_controller(args: &RegistrationArgs, hub: &Hub, parent: &Cluster) {

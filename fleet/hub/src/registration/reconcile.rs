@@ -1,13 +1,13 @@
 //! Reconciles one ClusterRegistrationRequest by approving, denying or deferring it, or renewing its token.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use common_kube::Cluster;
-use common_runtime::clock;
 use common_runtime::retry::{Backoff, jitter};
+use common_runtime::{clock, lock};
 use etcd_sync_fleet_api::key::PublicKey;
 use etcd_sync_fleet_api::request::{RequestResult, RequestStatus};
 use etcd_sync_fleet_api::{ClusterRegistrationRequest as Request, ManagedCluster, StateLog, local};
@@ -90,7 +90,7 @@ impl Reconciler {
                 progress.backoff.get_or_insert_with(|| Backoff::exponential(RETRY_FIRST, RETRY_MAX)).next_pause()
             }
         };
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner).insert(name, progress);
+        lock(&self.progress).insert(name, progress);
         Action::requeue(pause)
     }
 
@@ -100,7 +100,7 @@ impl Reconciler {
     }
 
     fn take_progress(&self, name: &str) -> Option<Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner).remove(name)
+        lock(&self.progress).remove(name)
     }
 
     async fn advance(&self, request: &Request, progress: &mut Progress) -> Result<()> {
@@ -238,7 +238,9 @@ impl Reconciler {
         access.grant(&key.fingerprint()).await?;
         await_cache(|| self.hub.user_name(id) == Some(cluster.user_name())).await?;
         let at_ms = clock::elapsed_ms();
-        let (token, lifetime) = access.token(self.args.token_lifetime).await?;
+        let account = cluster.service_account();
+        let (token, lifetime) =
+            local::request_token(parent, &namespace.name_any(), &account, self.args.token_lifetime).await?;
         let status = RequestStatus {
             dedicated_namespace: cluster.namespace(),
             managed_cluster_name: Some(cluster.name_any()),

@@ -6,11 +6,10 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use common_kube::Cluster;
 use etcd_sync_fleet_api::request::{RequestResult, RequestStatus};
-use etcd_sync_fleet_api::{ClusterRegistrationRequest as Request, publish_event};
+use etcd_sync_fleet_api::{ClusterRegistrationRequest as Request, publish_event, warning};
 use etcd_sync_fleet_core::names::CLUSTER_LOCAL_LABEL;
 use etcd_sync_fleet_core::registration::Denial;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
-use kube::runtime::events::{Event, EventType};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, Resource, ResourceExt};
 use serde_json::{Value, json};
@@ -77,12 +76,8 @@ impl Requests {
 
     /// Publishes the Event that shows both fingerprints of a key change.
     pub async fn publish_key_change(&self, request: &Request, note: &str) -> Result<()> {
-        let reason = "KeyChanged".to_owned();
-        let action = "Register".to_owned();
-        let event = Event { type_: EventType::Warning, reason, note: Some(note.to_owned()), action, secondary: None };
-        let reference = request.object_ref(&());
-        let publishing = publish_event(self.parent.client(), "etcd-sync-hub", &reference, event);
-        Ok(self.parent.request("publish an Event", publishing).await?)
+        let event = warning("KeyChanged", "Register", note);
+        Ok(publish_event("parent", self.parent.client(), "etcd-sync-hub", &request.object_ref(&()), event).await?)
     }
 
     async fn patch_status(&self, request: &Request, status: Value) -> Result<()> {

@@ -8,6 +8,7 @@ use etcd_sync_fleet_api::apps::hub_deploys;
 use etcd_sync_fleet_api::{ManagedCluster, MetadataOf, StateLog, Tolerant};
 use etcd_sync_fleet_core::names::{self, DEPLOYER_SECRET};
 use etcd_sync_fleet_core::registration::secret::{Content, Step, next_step};
+use futures_util::StreamExt;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::runtime::watcher::{Config, Event};
@@ -62,7 +63,7 @@ pub async fn run(hub: &Hub) {
         }
     };
     let config = Config::default().fields(&format!("metadata.name={DEPLOYER_SECRET}")).page_size(PAGE_SIZE);
-    tokio::join!(cache::watch_forever(hub, config, on_event), repair);
+    tokio::join!(cache::watch_events(Api::all(hub.client.clone()), config).map(on_event).collect::<()>(), repair);
 }
 
 fn insert(secrets: &mut Secrets, secret: &Tolerant<Secret>) {

@@ -4,6 +4,7 @@
 use axum::response::Response;
 use common_apiserver::status;
 use common_text::yaml;
+use etcd_sync_fleet_core::distribution::deploy::objects::items;
 use etcd_sync_fleet_core::distribution::shadow::managers::migrate;
 use http::header::CONTENT_TYPE;
 use http::{Request, StatusCode};
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 use super::call::ShadowRequest;
 use super::error::{Error, Result};
 use super::parent::{APPLY, parse};
-use super::resources::items;
 use super::template::{check_size, to_manifest, to_object};
 use super::update::{ATTEMPTS_MAX, backoff, check_preconditions};
 use super::write::{WriteResult, validate};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common_apiserver::status::Status;
+use etcd_sync_fleet_core::distribution::deploy::objects::items;
 use etcd_sync_fleet_core::distribution::shadow::strategic::Document;
 use http::Request;
 use http::header::ACCEPT;
@@ -73,11 +74,6 @@ impl Resources {
         cache.insert(resource.api_version.clone(), (Instant::now(), Arc::clone(&document)));
         Ok(document)
     }
-}
-
-/// The elements of a list that may be missing.
-pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 async fn discover(parent: &Parent) -> Result<Vec<Resource>> {

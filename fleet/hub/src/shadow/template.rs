@@ -2,6 +2,7 @@
 
 use common_apiserver::status::{Status, quoted};
 use etcd_sync_fleet_api::apps::{Feed, Manifest};
+use etcd_sync_fleet_core::distribution::depth;
 use etcd_sync_fleet_core::distribution::names::MAX_MANIFEST_BYTES;
 use etcd_sync_fleet_core::distribution::shadow::labels;
 use etcd_sync_fleet_core::names::is_label;
@@ -114,12 +115,4 @@ fn check_name(call: &ShadowRequest<'_>, found: &Feed) -> Result<()> {
         return Ok(());
     };
     Err(Error::bad_request(problem))
-}
-
-fn depth(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
-        Value::Object(members) => 1 + members.values().map(depth).max().unwrap_or(0),
-        _ => 0,
-    }
 }

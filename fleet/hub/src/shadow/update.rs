@@ -5,13 +5,13 @@ use std::time::Duration;
 use axum::response::Response;
 use common_apiserver::status::{Status, document};
 use common_runtime::retry::Backoff;
+use etcd_sync_fleet_core::distribution::deploy::objects::items;
 use http::{Method, StatusCode};
 use json_patch::PatchOperation;
 use serde_json::{Value, json};
 
 use super::call::ShadowRequest;
 use super::error::{Error, Result};
-use super::resources::items;
 use super::template::{check_depth, check_size, to_object};
 use super::write::replace;
 

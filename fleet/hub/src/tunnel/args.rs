@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use anyhow::{Result, bail};
 use common_runtime::flags::{listen, number};
 use etcd_sync_fleet_core::tunnel::REQUESTS_PER_SECOND;
 
@@ -16,52 +15,28 @@ pub struct Args {
     ///
     /// Point the synchronizer's --primary-proxy here. Off by default. Requires the other --connect flags.
     #[arg(long, value_name = "ADDRESS", value_parser = listen)]
-    connect_listen: Option<SocketAddr>,
+    pub(super) connect_listen: Option<SocketAddr>,
 
     /// PEM file with the server certificate of --connect-listen.
     ///
     /// The hub reloads the file when it changes.
     #[arg(long, value_name = "FILE")]
-    connect_tls_cert_file: Option<PathBuf>,
+    pub(super) connect_tls_cert_file: Option<PathBuf>,
 
     /// PEM file with the private key of --connect-tls-cert-file
     #[arg(long, value_name = "FILE")]
-    connect_tls_key_file: Option<PathBuf>,
+    pub(super) connect_tls_key_file: Option<PathBuf>,
 
     /// PEM file with the CA certificates of the clients of --connect-listen.
     ///
     /// The common name of a client's certificate is the ID of the only cluster that the client may reach. The file is
     /// read again for every connection.
     #[arg(long, value_name = "FILE")]
-    connect_client_ca_file: Option<PathBuf>,
+    pub(super) connect_client_ca_file: Option<PathBuf>,
 
     /// Requests per second for each cluster.
     ///
     /// Proxy and CONNECT requests are counted separately. A burst may have twice as many.
     #[arg(long, value_name = "N", default_value_t = REQUESTS_PER_SECOND.into(), value_parser = number(1, REQUESTS_PER_SECOND.into()))]
     pub(super) max_request_rate: u64,
-}
-
-/// The validated flags.
-pub(super) struct Listener {
-    pub address: SocketAddr,
-    pub cert: PathBuf,
-    pub key: PathBuf,
-    pub client_ca: PathBuf,
-}
-
-impl Args {
-    pub(super) fn listener(self) -> Result<Option<Listener>> {
-        match (self.connect_listen, self.connect_tls_cert_file, self.connect_tls_key_file, self.connect_client_ca_file)
-        {
-            (None, None, None, None) => Ok(None),
-            (Some(address), Some(cert), Some(key), Some(client_ca)) => {
-                Ok(Some(Listener { address, cert, key, client_ca }))
-            }
-            _ => bail!(
-                "set all or none of --connect-listen, --connect-tls-cert-file, --connect-tls-key-file and \
-                 --connect-client-ca-file"
-            ),
-        }
-    }
 }

@@ -41,9 +41,4 @@ impl TunnelError {
             TunnelError::Connect(error) => error.status(),
         }
     }
-
-    /// The seconds for the `Retry-After` header.
-    pub fn retry_after(&self) -> Option<u64> {
-        matches!(self, TunnelError::RateLimited(_)).then_some(1)
-    }
 }

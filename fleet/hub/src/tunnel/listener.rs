@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail, ensure};
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
@@ -15,12 +15,26 @@ use hyper_util::rt::TokioIo;
 use tokio::task::spawn_blocking;
 use tracing::{debug, info};
 
-use super::args::Listener;
+use super::args::Args;
 use super::error::TunnelError;
 use super::tunnels::Tunnels;
+use crate::context::Hub;
 
-pub(super) async fn serve(settings: Listener, tunnels: Tunnels, mut shutdown: Shutdown) -> Result<()> {
-    let Listener { address, cert, key, client_ca } = settings;
+pub(super) async fn serve(args: Args, hub: &Hub, tunnels: Tunnels, mut shutdown: Shutdown) -> Result<()> {
+    let flags =
+        (args.connect_listen, args.connect_tls_cert_file, args.connect_tls_key_file, args.connect_client_ca_file);
+    let (address, cert, key, client_ca) = match flags {
+        (Some(address), Some(cert), Some(key), Some(client_ca)) => (address, cert, key, client_ca),
+        (None, None, None, None) => {
+            shutdown.requested().await;
+            return Ok(());
+        }
+        _ => bail!(
+            "set all or none of --connect-listen, --connect-tls-cert-file, --connect-tls-key-file and \
+             --connect-client-ca-file"
+        ),
+    };
+    ensure!(hub.gates.socket_connection, "--connect-listen needs tunnels: set --feature-gates=SocketConnection=true");
     let handshake = Handshake { http2: false, client_certificates: true };
     let certificate = ServerCertificate::load_with(cert, key, handshake)
         .context("check --connect-tls-cert-file and --connect-tls-key-file")?;
@@ -50,7 +64,7 @@ async fn handle_request(
     match connect(&tunnels, cluster_id, request).await {
         Ok(()) => StatusCode::OK.into_response(),
         Err(error) => {
-            let retry_after = error.retry_after().map(|seconds| [(RETRY_AFTER, seconds)]);
+            let retry_after = matches!(error, TunnelError::RateLimited(_)).then_some([(RETRY_AFTER, "1")]);
             (error.status(), retry_after, format!("{error}\n")).into_response()
         }
     }
@@ -74,7 +88,7 @@ async fn authenticate(peer: &Peer, client_ca: PathBuf) -> Result<String, (Status
 async fn connect(tunnels: &Tunnels, cluster: String, request: Request) -> Result<(), TunnelError> {
     tunnels.admit(&cluster, Traffic::Connect)?;
     let target = request.uri().to_string();
-    let stream = tunnels.connect_reserved(&cluster, &target).await?;
+    let stream = tunnels.connect(&cluster, &target, Traffic::Connect).await?;
     let upgrade = hyper::upgrade::on(request);
     tokio::spawn(async move {
         let Ok(client) = upgrade.await else { return };

@@ -5,7 +5,7 @@ mod error;
 mod listener;
 mod tunnels;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use common_runtime::Shutdown;
 
 pub use self::args::Args;
@@ -15,21 +15,9 @@ use crate::context::Hub;
 
 /// Runs the optional CONNECT listener, and closes the tunnels when leadership is lost. Runs on every replica until
 /// shutdown.
-pub async fn serve(args: Args, hub: Hub, tunnels: Tunnels, mut shutdown: Shutdown) -> Result<()> {
-    tunnels.set_request_rate(args.max_request_rate as u32);
-    let listen = async {
-        let Some(settings) = args.listener()? else {
-            shutdown.requested().await;
-            return Ok(());
-        };
-        ensure!(
-            hub.gates.socket_connection,
-            "--connect-listen needs tunnels: set --feature-gates=SocketConnection=true"
-        );
-        listener::serve(settings, tunnels.clone(), shutdown).await
-    };
+pub async fn serve(args: Args, hub: Hub, tunnels: Tunnels, shutdown: Shutdown) -> Result<()> {
     tokio::select! {
-        ended = listen => ended,
+        ended = listener::serve(args, &hub, tunnels.clone(), shutdown) => ended,
         () = tunnels.follow_election() => Ok(()),
     }
 }

@@ -1,19 +1,21 @@
 //! The open tunnels of this replica.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use etcd_sync_fleet_core::tunnel::{REQUESTS_PER_SECOND, RateLimit, Registry, Traffic, TunnelId};
+use common_apiserver::limits::RateLimiter;
+use common_runtime::lock;
+use etcd_sync_fleet_core::tunnel::{BURST_SECONDS, Registry, Traffic, TunnelId};
 use etcd_sync_fleet_tunnel::{Buffers, Client, ConnectError, Connection, Stream, handshake};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use tokio::sync::oneshot;
 use tracing::info;
 
+use super::Args;
 use super::error::TunnelError;
 use crate::context::Hub;
 
@@ -21,17 +23,19 @@ use crate::context::Hub;
 #[derive(Clone)]
 pub struct Tunnels {
     hub: Hub,
-    started: Instant,
     buffers: Arc<Buffers>,
-    state: Arc<Mutex<State>>,
+    registry: Arc<Mutex<Registry<Tunnel>>>,
+    rate: Arc<RateLimiter>,
+    per_second: u32,
 }
 
 impl Tunnels {
     /// Creates an empty registry. Tunnels are accepted while [`serve`](super::serve) runs and this replica is the
     /// leader.
-    pub fn new(hub: Hub) -> Tunnels {
-        let state = State { registry: Registry::default(), rates: HashMap::new(), per_second: REQUESTS_PER_SECOND };
-        Tunnels { hub, started: Instant::now(), buffers: Buffers::start(), state: Arc::new(Mutex::new(state)) }
+    pub fn new(hub: Hub, args: &Args) -> Tunnels {
+        let per_second = args.max_request_rate as u32;
+        let rate = Arc::new(RateLimiter::new("cluster", per_second, per_second * BURST_SECONDS));
+        Tunnels { hub, buffers: Buffers::start(), registry: Arc::default(), rate, per_second }
     }
 
     /// Answers an agent's upgrade request. The caller has checked that `user` is the cluster's service account, and the tunnel is
@@ -44,7 +48,7 @@ impl Tunnels {
         };
         let (client, connection) = Client::new(&self.buffers).await.map_err(|_| ConnectError::Closed)?;
         let (_open, removed) = oneshot::channel();
-        let id = self.state().registry.insert(cluster_id, unresponsive_tunnel, Tunnel { _open, client })?;
+        let id = lock(&self.registry).insert(cluster_id, unresponsive_tunnel, Tunnel { _open, client })?;
         let tunnels = self.clone();
         let cluster = cluster_id.to_owned();
         let user = user.to_owned();
@@ -63,7 +67,7 @@ impl Tunnels {
             },
                             reason = run(connection, upgrade) => reason,
                         };
-            tunnels.state().registry.remove(&cluster, id);
+            lock(&tunnels.registry).remove(&cluster, id);
             info!(cluster, reason, "tunnel closed");
         });
         Ok(response.map(|()| Body::empty()))
@@ -71,34 +75,23 @@ impl Tunnels {
 
     /// Counts one request of an authenticated caller against the cluster's rate limit.
     pub fn admit(&self, cluster_id: &str, traffic: Traffic) -> Result<(), TunnelError> {
-        let State { rates, per_second, .. } = &mut *self.state();
-        let key = (cluster_id.to_owned(), traffic);
-        let now = self.started.elapsed();
-        if !rates.contains_key(&key) {
-            rates.retain(|_, rate| !rate.is_idle(now));
-        }
-        rates.entry(key).or_default().admit(now, *per_second).then_some(()).ok_or(TunnelError::RateLimited(*per_second))
+        let admitted = self.rate.admit(&format!("{cluster_id} {traffic:?}"), Instant::now());
+        admitted.map_err(|_| TunnelError::RateLimited(self.per_second))
     }
 
-    /// Opens a stream to `host:port` in a cluster, unless only the reserved streams are free.
-    pub async fn connect(&self, cluster_id: &str, target: &str) -> Result<Stream, TunnelError> {
+    /// Opens a stream to `host:port` in a cluster.
+    pub async fn connect(&self, cluster_id: &str, target: &str, traffic: Traffic) -> Result<Stream, TunnelError> {
         let target = target.parse()?;
-        Ok(self.client(cluster_id)?.connect_unreserved(&target).await?)
+        let (_, client) = self.current(cluster_id).ok_or_else(|| TunnelError::NotConnected(cluster_id.to_owned()))?;
+        Ok(match traffic {
+            Traffic::Connect => client.connect(&target).await?,
+            Traffic::Proxy => client.connect_unreserved(&target).await?,
+        })
     }
 
     /// Whether a cluster has a tunnel to this replica.
     pub fn is_connected(&self, cluster_id: &str) -> bool {
-        self.state().registry.get(cluster_id).is_some()
-    }
-
-    /// Opens a stream for the CONNECT listener, which may use the reserved streams.
-    pub(super) async fn connect_reserved(&self, cluster_id: &str, target: &str) -> Result<Stream, TunnelError> {
-        let target = target.parse()?;
-        Ok(self.client(cluster_id)?.connect(&target).await?)
-    }
-
-    pub(super) fn set_request_rate(&self, per_second: u32) {
-        self.state().per_second = per_second;
+        lock(&self.registry).get(cluster_id).is_some()
     }
 
     /// Closes all tunnels whenever this replica loses its Lease.
@@ -107,28 +100,13 @@ impl Tunnels {
         leading.mark_changed();
         while leading.changed().await.is_ok() {
             let is_leader = *leading.borrow_and_update();
-            self.state().registry.set_leading(is_leader);
+            lock(&self.registry).set_leading(is_leader);
         }
     }
 
-    fn client(&self, cluster_id: &str) -> Result<Client, TunnelError> {
-        let (_, client) = self.current(cluster_id).ok_or_else(|| TunnelError::NotConnected(cluster_id.to_owned()))?;
-        Ok(client)
-    }
-
     fn current(&self, cluster_id: &str) -> Option<(TunnelId, Client)> {
-        self.state().registry.get(cluster_id).map(|(id, tunnel)| (id, tunnel.client.clone()))
+        lock(&self.registry).get(cluster_id).map(|(id, tunnel)| (id, tunnel.client.clone()))
     }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-struct State {
-    registry: Registry<Tunnel>,
-    rates: HashMap<(String, Traffic), RateLimit>,
-    per_second: u32,
 }
 
 struct Tunnel {

@@ -154,7 +154,9 @@ impl Site {
             tokio::net::TcpStream::connect(("127.0.0.1", hub.secure_port())).await?;
             // The API server probes a changed APIService at once, and an unchanged one only after a back-off.
             let metadata = json!({"annotations": {"routed": format!("{:?}", Instant::now())}});
-            let spec = json!({"service": {"name": "loopback", "port": hub.secure_port()}});
+            // Outside a pod, a hub does not publish its certificate.
+            let service = json!({"name": "loopback", "port": hub.secure_port()});
+            let spec = json!({"service": service, "insecureSkipTLSVerify": true, "caBundle": null});
             self.api().patch(&api_service, &json!({"metadata": metadata, "spec": spec})).await?;
             let discovery = self.api().request("GET", &root, None);
             let answer = tokio::time::timeout(Duration::from_secs(3), discovery).await??;

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::distribution::model::Reference;
 use crate::distribution::names::label_value;
 
 /// The digest of every request to uninstall.
@@ -29,6 +30,10 @@ pub struct Entry {
     pub uid: String,
     /// The UID of its Subscription, if it has one.
     pub subscription: Option<String>,
+    /// The namespace and the name of that Subscription. Releases before 0.8.0 recorded none.
+    pub subscription_name: Option<Reference>,
+    /// The Unix time in milliseconds of that Subscription's last edit, by the parent's clock.
+    pub edited_at: Option<i64>,
     /// The ID under which the child is registered.
     pub cluster_id: Option<String>,
     /// The hash of the state, or [`UNINSTALLED`].
@@ -64,7 +69,7 @@ pub fn decide(wanted: &Entry, applied: Option<&Entry>, confirmed: Option<i64>, n
     let Some(applied) = applied else { return new };
     let is_fresh = wanted.uid != applied.uid && wanted.accepted_at == 0;
     let is_same_subscription = wanted.subscription.is_some() && wanted.subscription == applied.subscription;
-    if is_fresh && (!is_same_subscription || applied.digest == UNINSTALLED) {
+    if is_fresh && (!is_same_subscription || applied.digest == UNINSTALLED) && !is_leftover_copy(wanted, applied) {
         return new;
     }
     let is_behind = wanted.accepted_at < applied.accepted_at;
@@ -75,6 +80,15 @@ pub fn decide(wanted: &Entry, applied: Option<&Entry>, confirmed: Option<i64>, n
         (applied.accepted_at / 1000..=now_ms.max(latest).saturating_add(MAX_SKEW_MS) / 1000).contains(&second)
     });
     if is_behind && !is_confirmed { Verdict::Older } else { new }
+}
+
+/// Whether another Subscription of the same name was uninstalled after this one's last edit. In a namespace that is not
+/// synchronized, each cluster of a parent has its own copy, and a deletion reaches only one.
+fn is_leftover_copy(wanted: &Entry, applied: &Entry) -> bool {
+    applied.digest == UNINSTALLED
+        && wanted.subscription != applied.subscription
+        && wanted.subscription_name == applied.subscription_name
+        && wanted.edited_at.is_some_and(|edited_at| edited_at < applied.accepted_at - MAX_SKEW_MS)
 }
 
 impl Ledger {
@@ -123,6 +137,23 @@ mod tests {
         assert_eq!(decide(entry("b", "t", "v1", 0), entry("a", "s", "v2", 5)), Verdict::New { accepted_at: 9 });
         assert_eq!(decide(entry("b", "s", "v1", 0), entry("a", "s", UNINSTALLED, 5)), Verdict::New { accepted_at: 9 });
         assert_eq!(decide(entry("a", "s", "v1", 1), entry("a", "s", UNINSTALLED, 5)), Verdict::Older);
+    }
+
+    #[test]
+    fn copy_of_a_deleted_subscription_installs_only_after_an_edit_or_a_confirmation() {
+        let named = |name: &str, edited_at, entry| {
+            let subscription_name = Some(Reference { namespace: "default".into(), name: name.into() });
+            Entry { subscription_name, edited_at: Some(edited_at), ..entry }
+        };
+        let applied = named("app", 1000, entry("a", "s", UNINSTALLED, 2_000_000));
+        let is_refused = |wanted, confirmed| decide(&wanted, Some(&applied), confirmed, 3_000_000) == Verdict::Older;
+        let copy = || entry("b", "t", "v1", 0);
+        assert!(is_refused(named("app", 1000, copy()), None));
+        assert!(!is_refused(named("app", 1000, copy()), Some(3000)));
+        assert!(!is_refused(named("app", 1_999_000, copy()), None), "the parent's clock may be behind");
+        assert!(!is_refused(named("other", 1000, copy()), None));
+        assert!(!is_refused(named("app", 1000, entry("b", "t", UNINSTALLED, 0)), None));
+        assert!(!is_refused(named("app", 1000, entry("b", "s", "v1", 0)), None), "a cluster was selected again");
     }
 
     #[derive(Clone, Debug)]

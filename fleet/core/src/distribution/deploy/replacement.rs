@@ -47,7 +47,8 @@ fn is_claim(object: &Feed) -> bool {
     is_core(object, "PersistentVolumeClaim")
 }
 
-fn has_ready_pods(live: &Value) -> bool {
+/// Whether a live workload serves.
+pub fn has_ready_pods(live: &Value) -> bool {
     let is_positive = |field: &str| live["status"][field].as_i64() > Some(0);
     is_positive("readyReplicas") || is_positive("numberReady") || is_condition_true(live, "Ready")
 }

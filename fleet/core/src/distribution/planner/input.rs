@@ -243,6 +243,11 @@ impl Metadata {
 }
 
 impl Origin {
+    /// The time of the Subscription's last edit, in Unix milliseconds.
+    pub fn edited_ms(&self) -> Option<i64> {
+        self.edit.as_ref().map(|edit| edit.time.saturating_mul(1000))
+    }
+
     /// Reads the origin from an object's annotations.
     pub fn of(annotations: &BTreeMap<String, String>) -> Option<Origin> {
         serde_json::from_str(annotations.get(ORIGIN_ANNOTATION)?).ok()

@@ -68,6 +68,7 @@ fn the_defaults_have_no_token_and_no_access_to_the_proxy() -> Result<()> {
     let text = helm()?
         .render_text(NAMESPACE, &[BOTH, "--set=hub.publishCA=false,crds.install=false,hub.tls.selfSigned=true"])?;
     ensure!(!text.contains("system:anonymous") && !text.contains("CustomResourceDefinition"));
+    ensure!(!text.contains("insecureSkipTLSVerify"));
     Ok(())
 }
 

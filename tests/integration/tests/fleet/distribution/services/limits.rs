@@ -36,7 +36,7 @@ fn service_import_stops_updating_only_the_child_that_exceeds_the_endpoint_limit(
 fn reasons<T>(conditions: &[(T, Readiness)]) -> Vec<&'static str> {
     conditions
         .iter()
-        .map(|(_, readiness)| readiness.as_ref().map_or_else(|problem| problem.reason.name(), |_| "Ready"))
+        .map(|(_, readiness)| readiness.as_ref().map_or_else(|problem| problem.reason, |_| "Ready"))
         .collect()
 }
 

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use common_kube::role::{self, Observation};
 use etcd_sync_harness::daemon::Daemon;
 use etcd_sync_harness::exact::WAIT_TIMEOUT;
-use etcd_sync_harness::fleet::{NAMESPACE, Program, Registered};
+use etcd_sync_harness::fleet::{NAMESPACE, Program, Registered, SOCKETS};
 use etcd_sync_harness::kube::{objects, path};
 use etcd_sync_harness::{ports, tools};
 use k8s_openapi::jiff::Timestamp;
@@ -97,9 +97,10 @@ pub async fn only_the_leaders_pod_has_the_leader_label(parent: &Parent) -> Resul
     });
     parent.api().create_all(&pods).await?;
     let kubeconfig = parent.site.kubeconfig(&parent.api().token(NAMESPACE, "etcd-sync-hub").await?)?;
+    let port = ports::free(1)?[0];
     let args = [
         format!("--kubeconfig={}", kubeconfig.display()),
-        format!("--secure-port={}", ports::free(1)?[0]),
+        format!("--secure-port={port}"),
         "--bind-address=127.0.0.1".to_owned(),
     ];
     let second = Daemon::start_program(&tools::etcd_sync_hub()?, &args, &[("POD_NAME", "running")])?;
@@ -113,5 +114,12 @@ pub async fn only_the_leaders_pod_has_the_leader_label(parent: &Parent) -> Resul
     await_label(&pods[0], Value::Null).await?;
     parent.hub.stop().await?;
     await_label(&pods[0], "true".into()).await?;
-    await_label(&pods[1], Value::Null).await
+    await_label(&pods[1], Value::Null).await?;
+
+    // The API server can reach the new leader only by verifying the certificate that it publishes.
+    let verified = json!({"spec": {"service": {"port": port}, "insecureSkipTLSVerify": null}});
+    parent.api().patch("/apis/apiregistration.k8s.io/v1/apiservices/v1alpha1.proxies.clusternet.io", &verified).await?;
+    let answers = || async { Ok(parent.api().request("GET", SOCKETS, None).await?.status == 200) };
+    let result = etcd_sync_harness::compare::await_true("the hub is verified", WAIT_TIMEOUT, answers).await;
+    result.with_context(|| second.tail())
 }

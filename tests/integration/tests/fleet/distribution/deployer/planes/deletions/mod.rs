@@ -39,6 +39,8 @@ async fn deployer_keeps_objects_in_use_and_deletes_in_dependency_order() -> Resu
         ("a chart's renamed claim", retired::claim(case("chart-claim"), Case::release).boxed_local()),
         ("a renamed workload", retired::workload(case("renamed"), Case::description).boxed_local()),
         ("a chart's renamed workload", retired::workload(case("chart-renamed"), Case::release).boxed_local()),
+        ("a replaced chart", retired::chart(case("replaced")).boxed_local()),
+        ("a failed installation", retired::failed_installation(case("unfinished")).boxed_local()),
         ("a token and an unused claim", observed::token_and_unused_claim(case("token")).boxed_local()),
         ("Jobs with a TTL", observed::expired_jobs(case("expired")).boxed_local()),
     ];

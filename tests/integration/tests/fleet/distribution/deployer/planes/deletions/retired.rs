@@ -1,6 +1,6 @@
 //! Objects of the old version, which stay until the new version serves. The tests report the pods' readiness.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use etcd_sync_harness::kube::path;
 use serde_json::{Value, json};
 
@@ -46,6 +46,38 @@ pub async fn workload<'a>(case: Case<'a>, holder: Holder<'a>) -> Result<()> {
     case.check_kept(&second, &unready("third")).await?;
     case.fixture.uninstall(&last).await?;
     case.check_gone(&[&second, &third]).await
+}
+
+pub async fn chart(case: Case<'_>) -> Result<()> {
+    let subscription = json!({"namespace": "default", "name": case.namespace});
+    let origin =
+        json!({"subscription": subscription, "uid": case.namespace, "generation": 1, "clusterUid": "", "base": ""});
+    let release = |name: &str| {
+        let mut release = case.release(name, &[&case.deployment(name, Value::Null)]);
+        release["metadata"]["annotations"] = json!({"fleet.etcd-sync.io/origin": origin.to_string()});
+        release
+    };
+    let (old, workload) = (path(&release("old"))?, case.deployment("old", Value::Null));
+    case.deploy(&release("old")).await?;
+    make_ready(case, "app=old").await?;
+    case.fixture.child.await_object(&path(&workload)?, |live| live["status"]["readyReplicas"] == 1).await?;
+    case.deploy(&release("new")).await?;
+    case.fixture.api().patch(&old, &json!({"spec": {"uninstall": true}})).await?;
+    let waits = |it: &Value| it["status"]["description"].to_string().contains("the new chart new is not ready");
+    case.fixture.child.await_object(&old, waits).await?;
+    ensure!(case.is_live(&workload).await?, "the old chart was uninstalled");
+    make_ready(case, "app=new").await?;
+    await_gone(case, &workload).await
+}
+
+pub async fn failed_installation(case: Case<'_>) -> Result<()> {
+    let [left, wanted, invalid] = ["left", "wanted", "Not_valid"].map(|name| case.config_map(name));
+    case.fixture.deploy(&case.release("app", &[&left, &wanted, &invalid]), "failed", "").await?;
+    ensure!(case.is_live(&left).await?, "the failed attempt created nothing");
+    case.deploy(&case.release("app", &[&wanted])).await?;
+    await_gone(case, &left).await?;
+    ensure!(case.is_live(&wanted).await?, "a wanted object was deleted");
+    Ok(())
 }
 
 async fn make_ready(case: Case<'_>, selector: &str) -> Result<()> {
