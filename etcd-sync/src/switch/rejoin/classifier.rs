@@ -14,7 +14,6 @@ use etcd_sync_pair::cluster::space::growth_by;
 use etcd_sync_pair::cluster::workload_clusters;
 use etcd_sync_pair::pair::Pair;
 use etcd_sync_pair::record::ledgers::{filtered_owners, local_keys};
-use etcd_sync_pair::record::waiting::waiting;
 
 use super::Rejoin;
 use super::plan::{Baseline, ClassifiedKey, Clusters, Divergence, KeyPair, LocalKeys, Origin, classify_key};
@@ -55,15 +54,8 @@ impl Rejoin<'_> {
         } else {
             (LocalKeys::listed(HashSet::new()), LocalKeys::of(&clusters.new, ledger))
         };
-        let mut baseline = Baseline::new(old_kinds, new_kinds);
-        if let Some(earlier) = earlier.filter(|earlier| earlier.filters_like(&baseline)) {
-            baseline = earlier;
-        } else if !self.terms.is_discard() {
-            match waiting(&pair.primary, &pair.keys, divergence.promoted.get()).await {
-                Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => {}
-                waited => baseline.waited = waited?,
-            }
-        }
+        let fresh = Baseline::new(old_kinds, new_kinds);
+        let baseline = earlier.filter(|earlier| earlier.filters_like(&fresh)).unwrap_or(fresh);
         Ok(Classifier {
             configured: &config.scope,
             scope: clusters.rules.apply(&config.scope),
@@ -90,10 +82,6 @@ impl Classifier<'_> {
     }
 
     pub fn classify(&self, old: Option<KeyValue>, new: Option<KeyValue>) -> ClassifiedKey {
-        let new = new.map(|live| {
-            let waited = self.baseline.waited.get(&live.key);
-            self.divergence.before_activation(live, waited)
-        });
         let filtered = |kv: &Option<KeyValue>, kinds: &Kinds| {
             kv.as_ref().is_some_and(|kv| content::is_filtered(self.configured, kinds, self.keyring, kv))
         };

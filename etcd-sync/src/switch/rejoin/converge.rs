@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use common_runtime::retry::{self, Retryable};
 use common_runtime::{Shutdown, ShutdownGuard};
-use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::kv::{KeyRange, KeyValue, Revision};
 use etcd_sync_core::link::state::{Condition, Phase};
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_daemon::flags::RunConfig;
+use etcd_sync_pair::cluster::read::Scan;
 use etcd_sync_pair::cluster::space::PROMOTION_RESERVE_PERCENT;
 use etcd_sync_pair::compare::exact::KnownEqual;
 use etcd_sync_pair::compare::timed::compare;
@@ -20,6 +21,7 @@ use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use super::Rejoin;
+use super::differences::VALUES_PAGE;
 use super::flags::RejoinOptions;
 use super::plan::{Baseline, FinalComparison};
 use crate::checks::check_copy;
@@ -131,16 +133,23 @@ impl Rejoin<'_> {
     }
 
     /// Compares everything, values included, while the synchronizer runs. If few keys have differed, it does not read the
-    /// values again that the last walk has found equal, unless they have changed.
+    /// values again that the last walk has found equal, unless they have changed. Those that have begun to wait are
+    /// read only from the standby.
     pub(super) async fn run_final_comparison(&self) -> Result<FinalComparison> {
         let Rejoin { config, options, pair, encryption, .. } = self;
-        let baseline = self.baseline.take().filter(Baseline::covers_most_keys);
-        let is_equal = baseline.map(|baseline| move |new: &KeyValue, old: &KeyValue| baseline.is_equal(old, new));
+        let context = "cannot verify that the standby has all keys";
+        let mut baseline = self.baseline.take().filter(Baseline::covers_most_keys);
+        if let Some(baseline) = &mut baseline {
+            let prefix = &pair.keys.waiting_prefix;
+            let entries = Scan::values(&pair.standby, [KeyRange::prefix(prefix)], VALUES_PAGE);
+            let record = |entry: KeyValue| baseline.record_waiting(&entry.key[prefix.len()..], &entry);
+            entries.for_each(record).await.context(context)?;
+        }
+        let is_equal = baseline.map(|baseline| move |new: &KeyValue, old: Revision| baseline.is_equal(new, old));
         let known = is_equal.as_ref().map(|is_equal| is_equal as KnownEqual);
         let mut tries = 0;
         loop {
             tries += 1;
-            let context = "cannot verify that the standby has all keys";
             let report =
                 compare(pair, &config.scope, encryption, known.is_none(), known, options.timeout, context).await?;
             let revision = report.at.primary_revision;

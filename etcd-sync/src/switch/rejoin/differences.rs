@@ -3,7 +3,7 @@
 //! The first walk reads every value once. A later one lists the keys, and reads only the values that differ or have
 //! changed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -26,7 +26,7 @@ use super::classifier::Classifier;
 use super::plan::{ClassifiedKey, Clusters, Differences, Divergence, KeyClass, Origin};
 
 /// Waiting values read at once.
-const VALUES_PAGE: i64 = 100;
+pub(super) const VALUES_PAGE: i64 = 100;
 
 /// The size at which values that were read by their keys are classified.
 const PAGE_BYTES_MAX: usize = 2 << 20;
@@ -41,6 +41,8 @@ struct Comparison<'a> {
     /// The keys that are read at the end: CRDs whose owners' kinds are not known yet, and objects that will be activated.
     postponed: BTreeSet<Bytes>,
     has_all_kinds: bool,
+    /// The new cluster was promoted, and may still have that revision.
+    has_promotion: bool,
     removal: Removal,
     differences: Differences,
     each: &'a mut dyn FnMut(&ClassifiedKey) -> Result<()>,
@@ -70,6 +72,7 @@ impl Rejoin<'_> {
             classifier,
             postponed: BTreeSet::new(),
             has_all_kinds: false,
+            has_promotion: !self.terms.is_discard(),
             removal: Removal::default(),
             differences: Differences::new(divergence, promotion, self.standby_revision().await?),
             each: &mut each,
@@ -89,7 +92,7 @@ impl Rejoin<'_> {
         let dependents = Dependents { pair, scope, encryption }.without_copy_except(&comparison.removal, has_copy);
         let dependents = Box::pin(dependents).await?;
         for kv in dependents {
-            comparison.count(&ClassifiedKey::only_old(KeyClass::Dependent, Origin::Unknown, kv))?;
+            comparison.count(&ClassifiedKey::of_old(KeyClass::Dependent, kv))?;
         }
         self.baseline.set(Some(comparison.classifier.baseline));
         Ok(comparison.differences)
@@ -152,10 +155,18 @@ impl Comparison<'_> {
     }
 
     async fn add_values(&mut self, values: Vec<Versions>) -> Result<()> {
-        let Rejoin { config, encryption, .. } = self.rejoin;
+        let Rejoin { config, pair, encryption, .. } = self.rejoin;
         let keyring = &encryption.keyring;
         let has_owner = |kv: &KeyValue| content::header(keyring, kv).is_some_and(|header| !header.owners.is_empty());
         let is_in_scope = |kv: &KeyValue| config.scope.decide_kv(kv) == Decision::InScope;
+        // The activation matters only for a difference.
+        let promoted = self.classifier.divergence.promoted.get();
+        let may_have_waited = values.iter().filter_map(|(old, new)| {
+            let differs = |new: &&KeyValue| old.as_ref().is_none_or(|old| old.value != new.value || !is_in_scope(old));
+            new.as_ref().filter(|new| new.create_revision > promoted && is_in_scope(new)).filter(differs)
+        });
+        let entries = may_have_waited.map(|new| pair.keys.waiting_entry(&new.key)).collect();
+        let waited = self.read_at_promotion(entries, false).await?.unwrap_or_default();
         let mut page = Vec::new();
         for (old, new) in values {
             let Some(key) = old.as_ref().or(new.as_ref()).map(|kv| kv.key.clone()) else { continue };
@@ -166,6 +177,8 @@ impl Comparison<'_> {
             let (old, new) = (old.filter(is_in_scope), new.filter(is_in_scope));
             if (old.is_some() || new.is_some()) && !self.postponed.contains(&key) {
                 let new_revision = new.as_ref().map(|kv| kv.mod_revision);
+                let entry = waited.get(&pair.keys.waiting_entry(&key));
+                let new = new.map(|live| self.classifier.divergence.before_activation(live, entry));
                 let one = self.classifier.classify(old, new);
                 self.classifier.baseline.record(&one, new_revision);
                 page.push(one);
@@ -185,7 +198,8 @@ impl Comparison<'_> {
             for entry in page.kvs {
                 if found.try_next().await?.flatten().is_none_or(|new| new.value != entry.value) {
                     let kv = KeyValue { key: entry.key.slice(prefix.len()..), ..entry };
-                    self.count(&ClassifiedKey::only_old(KeyClass::NeverActivated, Origin::Waited, kv))?;
+                    let one = ClassifiedKey::of_old(KeyClass::NeverActivated, kv);
+                    self.count(&ClassifiedKey { origin: Origin::Waited, ..one })?;
                 }
             }
         }
@@ -193,21 +207,37 @@ impl Comparison<'_> {
     }
 
     /// Reads the new primary at the point of divergence, which shows why only the old primary has a key.
-    async fn read_origins(&self, page: &mut [ClassifiedKey]) -> Result<()> {
-        let Classifier { divergence, baseline, .. } = &self.classifier;
-        let is_discard = self.rejoin.terms.is_discard();
-        let wanted = Vec::from_iter(page.iter_mut().filter(|one| one.class == KeyClass::OnlyOld && !is_discard));
-        let reads = wanted.iter().map(|one| ReadRange::single(one.key.clone(), true, divergence.promoted.get()));
-        let mut found = self.rejoin.pair.primary.read_many(reads.collect());
+    async fn read_origins(&mut self, page: &mut [ClassifiedKey]) -> Result<()> {
+        let keys = &self.rejoin.pair.keys;
+        let places = |key: &Bytes| [key.clone(), keys.waiting_entry(key)];
+        let wanted = Vec::from_iter(page.iter_mut().filter(|one| one.class == KeyClass::OnlyOld));
+        let read = self.read_at_promotion(wanted.iter().flat_map(|one| places(&one.key)).collect(), true);
+        let Some(found) = read.await? else { return Ok(()) };
         for one in wanted {
-            let was_live = match found.try_next().await {
-                Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => break,
-                past => past?.is_some_and(|page| !page.kvs.is_empty()),
-            };
-            let has_waited = baseline.waited.get(&one.key).is_some();
-            one.origin = if was_live || has_waited { Origin::DeletedThere } else { Origin::Missed };
+            let had_key = places(&one.key).iter().any(|place| found.contains_key(place));
+            one.origin = if had_key { Origin::DeletedThere } else { Origin::Missed };
         }
         Ok(())
+    }
+
+    /// Reads those of the keys that the new primary had at its promotion. Returns `None` if that revision is gone.
+    async fn read_at_promotion(
+        &mut self,
+        keys: Vec<Bytes>,
+        keys_only: bool,
+    ) -> Result<Option<HashMap<Bytes, KeyValue>>> {
+        if !self.has_promotion {
+            return Ok(None);
+        }
+        let promoted = self.classifier.divergence.promoted.get();
+        let reads = keys.into_iter().map(|key| ReadRange::single(key, keys_only, promoted)).collect();
+        match self.rejoin.pair.primary.read_many(reads).map_ok(|page| page.kvs).try_concat().await {
+            Err(Error::Compacted { .. } | Error::FutureRevision { .. }) => {
+                self.has_promotion = false;
+                Ok(None)
+            }
+            found => Ok(Some(found?.into_iter().map(|kv| (kv.key.clone(), kv)).collect())),
+        }
     }
 
     /// Counts a key, and notes if the old primary's object disappears or may do so.

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use common_etcd::Error;
 use common_kms::Encryption;
 use etcd_sync_config::reads::pace::ReadThrottle;
-use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::drift::Drift;
+use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::walk::{Chunk, WalkOptions};
@@ -35,8 +36,9 @@ const SUSPECTS_MAX: usize = LISTED_KEYS_MAX;
 /// Maximum number of differing or filtered keys that an incremental comparison tracks, beside the waiting ones.
 pub const TRACKED_KEYS_MAX: usize = 30_000;
 
-/// Decides, without the values, whether the primary's and the standby's version of a key are known to be equal.
-pub type KnownEqual<'a> = &'a (dyn Fn(&KeyValue, &KeyValue) -> bool + Sync);
+/// Decides, without the values, whether the primary's version of a key is known to equal the value that the standby
+/// wrote at a revision, live or waiting.
+pub type KnownEqual<'a> = &'a (dyn Fn(&KeyValue, Revision) -> bool + Sync);
 
 pub struct CompareOptions<'a> {
     pub scope: &'a Scope,
@@ -180,7 +182,9 @@ impl ComparisonRun<'_> {
                     if deep {
                         self.metadata.learn_kinds(scope, encryption, &chunk.lead);
                     }
-                    may_differ.extend(known_equal.iter().flat_map(|is_equal| unknown_keys(scope, &chunk, *is_equal)));
+                    if let Some(is_equal) = known_equal {
+                        may_differ.extend(unknown_keys(scope, &chunk, &self.metadata.waiting, is_equal));
+                    }
                     incremental.chunk(scope, &chunk, &self.metadata.waiting);
                     self.add_chunk(&mut comparison, &mut suspects, chunk);
                     let (done, total) = chunks.progress();
@@ -344,10 +348,14 @@ impl ComparisonRun<'_> {
 }
 
 /// The primary's keys in scope whose values are not known to be equal.
-fn unknown_keys(scope: &Scope, chunk: &Chunk, is_equal: KnownEqual<'_>) -> Vec<Bytes> {
-    let copy = |kv: &KeyValue| chunk.follow.binary_search_by(|copy| copy.key.cmp(&kv.key)).map(|at| &chunk.follow[at]);
-    let unknown =
-        chunk.lead.iter().filter(|kv| !copy(kv).is_ok_and(|copy| is_equal(kv, copy)) && scope.in_scope(&kv.key));
+fn unknown_keys(scope: &Scope, chunk: &Chunk, waiting: &Waiting, is_equal: KnownEqual<'_>) -> Vec<Bytes> {
+    let live = |key: &Bytes| chunk.follow.binary_search_by(|copy| copy.key.cmp(key)).ok().map(|at| &chunk.follow[at]);
+    let copied_at = |key: &Bytes| match waiting.get(key) {
+        Some(entry) => Some(entry.changed.get()),
+        None => live(key).map(|copy| copy.mod_revision),
+    };
+    let is_known = |kv: &KeyValue| copied_at(&kv.key).is_some_and(|revision| is_equal(kv, revision));
+    let unknown = chunk.lead.iter().filter(|kv| !is_known(kv) && scope.in_scope(&kv.key));
     unknown.map(|kv| Bytes::copy_from_slice(&kv.key)).collect()
 }
 

@@ -3,18 +3,18 @@
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::link::saved::Reason;
-use etcd_sync_core::link::waiting::Entry;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use serde::Serialize;
 
 /// The point of divergence of the two clusters' histories.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Divergence {
     /// The last revision of the old primary that the new one applied, or 0 if unknown.
     pub revision: StandbyRevision,
     /// The number of applied changes of `revision`, or 0 if all were applied.
     pub offset: u64,
     /// The new primary's revision at its promotion.
+    #[serde(rename = "promotedRevision")]
     pub promoted: PrimaryRevision,
 }
 
@@ -32,12 +32,12 @@ impl Divergence {
 
     /// Gives the new primary's `live` value the revisions of the entry in which it `waited` at the promotion. The
     /// activation wrote it later, but that is no change.
-    pub fn before_activation(&self, live: KeyValue, waited: Option<&Entry>) -> KeyValue {
+    pub fn before_activation(&self, live: KeyValue, waited: Option<&KeyValue>) -> KeyValue {
         let Some(waited) = waited.filter(|_| PrimaryRevision(live.create_revision) > self.promoted) else {
             return live;
         };
-        let mod_revision = if waited.has_value(&live.value) { waited.changed.get() } else { live.mod_revision };
-        KeyValue { create_revision: waited.created.get(), mod_revision, ..live }
+        let mod_revision = if waited.value == live.value { waited.mod_revision } else { live.mod_revision };
+        KeyValue { create_revision: waited.create_revision, mod_revision, ..live }
     }
 }
 
@@ -157,10 +157,10 @@ impl KeyClass {
 }
 
 impl ClassifiedKey {
-    /// A value that only the old primary has, and that the walk over both clusters does not find.
-    pub fn only_old(class: KeyClass, origin: Origin, kv: KeyValue) -> ClassifiedKey {
+    /// A key of which only the old primary's version is known.
+    pub fn of_old(class: KeyClass, kv: KeyValue) -> ClassifiedKey {
         let key = kv.key.clone();
-        ClassifiedKey { class, origin, key, revision: kv.mod_revision, old: Some(kv), ..ClassifiedKey::default() }
+        ClassifiedKey { class, key, revision: kv.mod_revision, old: Some(kv), ..ClassifiedKey::default() }
     }
 
     /// The old primary's value, if it must be saved.

@@ -11,7 +11,6 @@ use etcd_sync_core::link::rejoining::Rejoining;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_core::link::saved::Reason;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
-use etcd_sync_core::link::waiting::Waiting;
 use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
 use etcd_sync_model::journal::{Command, Details, Run, StepStatus};
 use etcd_sync_model::snapshot::ClusterSnapshot;
@@ -274,10 +273,9 @@ fn keys_are_classified_by_value_and_revision() {
 
 #[test]
 fn activation_is_no_write_of_the_new_primary() {
-    let mut waited = Waiting::default();
-    waited.insert(b"key", &kv("a", 20, 30));
+    let waited = kv("a", 20, 30);
     let class = |old: Option<KeyValue>, live| {
-        let new = DIVERGENCE.before_activation(live, waited.get(b"key"));
+        let new = DIVERGENCE.before_activation(live, Some(&waited));
         let pair = KeyPair {
             old: old.as_ref(),
             new: Some(&new),
@@ -321,6 +319,19 @@ fn equal_key_is_read_again_if_either_revision_differs() {
     assert!(baseline.has_copy(&old));
     baseline.record(&found(KeyClass::OnlyOld), None);
     assert!(!baseline.has_copy(&old));
+}
+
+#[test]
+fn waiting_entry_is_known_to_be_equal_only_if_it_has_the_compared_value() {
+    let mut baseline = Baseline::new(Default::default(), Default::default());
+    let new = kv("a", 5, 20);
+    baseline.record(&ClassifiedKey::of_old(KeyClass::Same { later: false }, kv("a", 5, 90)), Some(20));
+    baseline.record_waiting(&new.key, &kv("b", 150, 150));
+    baseline.record_waiting(b"/registry/other", &kv("a", 150, 150));
+    assert!(!baseline.is_equal(&new, 150));
+    baseline.record_waiting(&new.key, &kv("a", 150, 151));
+    assert!(baseline.is_equal(&new, 151));
+    assert!(!baseline.is_equal(&new, 152) && !baseline.is_equal(&kv("a", 5, 21), 151));
 }
 
 #[test]
