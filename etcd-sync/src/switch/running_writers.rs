@@ -16,12 +16,15 @@ use crate::output::site::Site;
 pub enum RunningWriters {
     /// Pods with volumes that the standby will activate.
     Pods(VolumePods),
-    /// The holders of keys whose leases are not known to be abandoned.
-    Locks {
-        keys: LeasedKeys,
-        /// One of the leases has had a renewal just now. Otherwise, all last too long to wait for an overdue renewal.
-        is_renewed: bool,
-    },
+    Locks(Locks),
+}
+
+/// The keys whose leases are not known to be abandoned.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Locks {
+    pub keys: LeasedKeys,
+    /// One of the leases has had a renewal just now. Otherwise, all last too long to wait for an overdue renewal.
+    pub is_renewed: bool,
 }
 
 /// Whether the standby may be promoted beside some writers.
@@ -62,7 +65,7 @@ impl RunningWriters {
     pub fn clearance(&self, accepted: &[String], is_unattended: bool) -> Clearance {
         let (check, is_empty, is_running) = match self {
             RunningWriters::Pods(pods) => (Check::Volumes, pods.is_empty(), false),
-            RunningWriters::Locks { keys, is_renewed } => (Check::Locks, keys.is_empty(), *is_renewed),
+            RunningWriters::Locks(locks) => (Check::Locks, locks.keys.is_empty(), locks.is_renewed),
         };
         if is_empty || check.is_in(accepted) {
             Clearance::Given
@@ -79,7 +82,7 @@ impl WritersRefusal {
     pub fn instructions(&self) -> String {
         match &self.writers {
             RunningWriters::Pods(pods) => stop_instructions(pods, &self.primary),
-            RunningWriters::Locks { .. } => String::new(),
+            RunningWriters::Locks(_) => String::new(),
         }
     }
 
@@ -101,7 +104,7 @@ impl fmt::Display for WritersRefusal {
                  standby, or you stop them on their nodes, pass --reviewed volumes:primary-pods[:NAMESPACE]. To accept \
                  the risk, pass --accept volumes"
             ),
-            RunningWriters::Locks { keys, is_renewed } => {
+            RunningWriters::Locks(Locks { keys, is_renewed }) => {
                 let (verb, remedy) = match is_renewed {
                     true => ("still renews", "Stop it"),
                     false => ("may still hold", "Stop it, delete the keys"),
@@ -129,7 +132,7 @@ mod tests {
     }
 
     fn locks(is_renewed: bool) -> RunningWriters {
-        RunningWriters::Locks { keys: LeasedKeys::of([&"/lock".into()]), is_renewed }
+        RunningWriters::Locks(Locks { keys: LeasedKeys::of([&"/lock".into()]), is_renewed })
     }
 
     #[test]

@@ -22,7 +22,8 @@ use crate::output::{Answers, CommandOutcome, Decision, Ending, refuse};
 use crate::switch::PreparedRun;
 use crate::switch::rejoin::plan::{StartingPoint, Terms};
 use crate::switch::rejoin::{Rejoin, Report, read_clusters};
-use crate::switch::steps::leases::{self, Locks};
+use crate::switch::running_writers::Locks;
+use crate::switch::steps::leases;
 
 /// The time limit for the old primary's leases. Each one is renewed, abandoned or too long after about half of it.
 const LEASES_TIMEOUT: Duration = Duration::from_secs(60);

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::output::instruct;
 use crate::switch::Context;
-use crate::switch::running_writers::RunningWriters;
+use crate::switch::running_writers::{Locks, RunningWriters};
 
 /// A lease counts as abandoned after half of its time without a renewal, because clients usually renew after a third. The
 /// wait for that ends after this many seconds without one.
@@ -40,14 +40,6 @@ pub(super) struct Leases<'a> {
     listing_time: Duration,
     /// The primary's revision before the listing.
     listed_at: Revision,
-}
-
-/// The keys whose leases are not known to be abandoned.
-#[derive(Clone, Debug, Default)]
-pub struct Locks {
-    pub keys: LeasedKeys,
-    /// One of the leases has had a renewal just now. Otherwise, all last too long to wait for an overdue renewal.
-    pub is_renewed: bool,
 }
 
 /// A lease whose holder may still run.
@@ -82,8 +74,7 @@ impl<'a> Leases<'a> {
         if self.listing_time < SECOND_LISTING_MAX {
             *self = Leases::find(self.context, self.ranges.clone()).await?;
         }
-        let Locks { keys, is_renewed } = await_abandoned(&pair.primary, &self.keys, limit, needs_no_stop).await?;
-        Ok(RunningWriters::Locks { keys, is_renewed })
+        await_abandoned(&pair.primary, &self.keys, limit, needs_no_stop).await.map(RunningWriters::Locks)
     }
 }
 
