@@ -12,9 +12,7 @@ use super::DiscardFacts;
 use super::tally::WritesSincePromotion;
 use crate::output::dependents;
 use crate::output::text::{labelled, listed, paragraph, promotion_command};
-use crate::switch::rejoin::plan::{
-    Change, Cluster, Clusters, Differences, KeysJson, ListedKey, Note, TotalsJson, warning,
-};
+use crate::switch::rejoin::plan::{Change, Cluster, Clusters, Differences, ListedKey, Note, TotalsJson, warning};
 
 impl DiscardFacts {
     /// The plan, with at most `limit` keys of each list.
@@ -65,9 +63,9 @@ impl DiscardFacts {
             link: &self.state.run.link,
             discarded: cluster(&self.state.clusters.old, &self.tally.discarded_writes),
             kept: cluster(&self.state.clusters.new, &self.tally.kept_writes),
-            written: (&differences.unreplicated).into(),
-            deleted: (&differences.deleted_here).into(),
-            older: (&differences.only_here).into(),
+            written: &differences.unreplicated,
+            deleted: &differences.deleted_here,
+            older: &differences.only_here,
             totals: differences.totals(),
             local: differences.kept_local,
             to_wait: self.tally.objects_to_defer,
@@ -135,9 +133,9 @@ struct PlanJson<'a> {
     link: &'a str,
     discarded: ClusterJson<'a>,
     kept: ClusterJson<'a>,
-    written: KeysJson<'a>,
-    deleted: KeysJson<'a>,
-    older: KeysJson<'a>,
+    written: &'a CappedList<ListedKey>,
+    deleted: &'a CappedList<ListedKey>,
+    older: &'a CappedList<ListedKey>,
     #[serde(flatten)]
     totals: TotalsJson<'a>,
     local: u64,

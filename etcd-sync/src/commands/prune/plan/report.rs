@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use common_text::{count, short_age, wide_table};
 use etcd_sync_core::etcd::kv::printable;
+use etcd_sync_core::link::waiting::CLAIMS;
 use etcd_sync_core::object::object_key::{ObjectKey, namespace_of};
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::{CRDS, NAMESPACES};
@@ -15,9 +16,6 @@ use serde::Serialize;
 use super::{Candidate, PrunePlan, PruneResult, Row, WarnedKey, Warning, WarningKind};
 use crate::output::dependents;
 use crate::output::text::{or_dash, remainder};
-
-/// The key prefix of PersistentVolumeClaims, relative to the Kubernetes prefix.
-const CLAIMS: &str = "persistentvolumeclaims/";
 
 /// Finds the side effects of deleting `selected`. `others` are the surplus keys that remain.
 pub(super) fn warnings(scope: &Scope, selected: &[Candidate], others: &[Candidate]) -> Vec<Warning> {
@@ -89,14 +87,6 @@ impl WarningKind {
     }
 }
 
-fn origin(reason: SurplusReason) -> &'static str {
-    match reason {
-        SurplusReason::Local => "local",
-        SurplusReason::Leftover => "leftover",
-        SurplusReason::Orphan => "orphan",
-    }
-}
-
 impl PrunePlan {
     /// Renders the plan with at most `limit` keys.
     pub fn text(&self, limit: usize) -> String {
@@ -155,7 +145,7 @@ fn table(text: &mut String, rows: &[Row]) {
     }
     let line = |row: &Row| {
         let Row { candidate, kind, namespace, age_seconds } = row;
-        let reason = origin(candidate.reason).to_owned();
+        let reason = candidate.reason.name().to_owned();
         let age = age_seconds.map(Duration::from_secs).map_or_else(|| "unknown".to_owned(), short_age);
         [reason, or_dash(kind), or_dash(namespace), age, printable(&candidate.key)]
     };

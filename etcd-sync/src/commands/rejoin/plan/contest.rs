@@ -4,10 +4,11 @@ use etcd_sync_core::etcd::kv::printable;
 use etcd_sync_core::link::role::Role;
 use etcd_sync_model::compare::check::CappedList;
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::refusal::RejoinRefusal;
 use crate::output::text::listed;
-use crate::switch::rejoin::plan::{Change, ClassifiedKey, Cluster, Divergence, KeyClass, KeysJson};
+use crate::switch::rejoin::plan::{Change, ClassifiedKey, Cluster, Divergence, KeyClass};
 
 /// The differing keys, by the cluster that changed them. The reclaimed cluster is first, and the promoted one second.
 #[derive(Clone, Debug, Default)]
@@ -70,21 +71,9 @@ impl WritesOfBoth {
         text
     }
 
-    pub fn json<'a>(&'a self, endpoints: [&'a str; 2]) -> impl Serialize {
-        let cluster = |index: usize| WritesJson { endpoint: endpoints[index], keys: (&self.0[index]).into() };
-        WritesOfBothJson { reclaimed: cluster(0), promoted: cluster(1) }
+    pub fn json(&self, endpoints: [&str; 2]) -> Value {
+        let cluster =
+            |at: usize| json!({ "endpoint": endpoints[at], "count": self.0[at].count, "keys": self.0[at].first });
+        json!({ "reclaimed": cluster(0), "promoted": cluster(1) })
     }
-}
-
-#[derive(Serialize)]
-struct WritesOfBothJson<'a> {
-    reclaimed: WritesJson<'a>,
-    promoted: WritesJson<'a>,
-}
-
-#[derive(Serialize)]
-struct WritesJson<'a> {
-    endpoint: &'a str,
-    #[serde(flatten)]
-    keys: KeysJson<'a, Write>,
 }

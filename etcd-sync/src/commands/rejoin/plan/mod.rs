@@ -21,7 +21,7 @@ use crate::output::{Answers, Decision, Next, OnRefusal, Question, Stop, palette,
 use crate::switch::plan::run_report;
 use crate::switch::rejoin::plan::{Clusters, Differences, Divergence, StartingPoint, planned_steps};
 use crate::switch::rejoin::{PairState, Report};
-use crate::switch::steps::leases::Locks;
+use crate::switch::running_writers::Locks;
 
 pub use self::contest::{WritesOfBoth, is_promoted_loser};
 pub use self::refusal::RejoinRefusal;
@@ -104,7 +104,7 @@ impl RejoinFacts {
         if args.loser.is_none() && contest::is_reclaimed(old, new) {
             let endpoints = [old.address(), new.address()];
             text.push(self.writes.text(endpoints, args.limit.unwrap_or(CONTESTED_KEYS_SHOWN)));
-            report.own_fields.insert(WRITES_FIELD.to_owned(), to_json(self.writes.json(endpoints)));
+            report.own_fields.insert(WRITES_FIELD.to_owned(), self.writes.json(endpoints));
             return Stop::refuse(RejoinRefusal::LoserNotNamed { endpoints: endpoints.map(str::to_owned) });
         }
         state.check_no_other_run()?;

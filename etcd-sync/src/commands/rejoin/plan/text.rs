@@ -5,7 +5,7 @@ use common_text::style::Palette;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::leased::LeasedKeys;
 use etcd_sync_core::link::role::Role;
-use etcd_sync_core::revision::{PrimaryRevision, StandbyRevision};
+use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_model::compare::check::CappedList;
 use etcd_sync_model::journal::{Details, StepOutcome};
 use serde::Serialize;
@@ -15,7 +15,7 @@ use crate::output::dependents;
 use crate::output::site::Site;
 use crate::output::text::{labelled, paragraph, promotion_command};
 use crate::switch::rejoin::plan::{
-    Change, Clusters, Differences, KeysJson, ListedKey, Note, Origin, TotalsJson, warning,
+    Change, Clusters, Differences, Divergence, ListedKey, Note, Origin, TotalsJson, warning,
 };
 
 /// The number of keys that all lists together show without `--limit`.
@@ -87,16 +87,11 @@ impl<'a> PlanView<'a> {
             new_primary: new.id,
             changed_endpoints: old.endpoints.join(", "),
             old_primary_may_be_live: may_be_live,
-            divergence: DivergenceJson {
-                known: found.divergence.is_known(),
-                revision: found.divergence.revision,
-                offset: found.divergence.offset,
-                promoted_revision: found.divergence.promoted,
-            },
+            divergence: DivergenceJson { known: found.divergence.is_known(), at: found.divergence },
             looked_at_revision: found.compared_revision,
-            unreplicated: (&found.unreplicated).into(),
-            deleted_here: (&found.deleted_here).into(),
-            only_here: (&found.only_here).into(),
+            unreplicated: &found.unreplicated,
+            deleted_here: &found.deleted_here,
+            only_here: &found.only_here,
             totals: found.totals(),
             same_written_later: found.same_later,
             own: found.kept_local,
@@ -204,9 +199,9 @@ struct PlanJson<'a> {
     old_primary_may_be_live: bool,
     divergence: DivergenceJson,
     looked_at_revision: StandbyRevision,
-    unreplicated: KeysJson<'a>,
-    deleted_here: KeysJson<'a>,
-    only_here: KeysJson<'a>,
+    unreplicated: &'a CappedList<ListedKey>,
+    deleted_here: &'a CappedList<ListedKey>,
+    only_here: &'a CappedList<ListedKey>,
     #[serde(flatten)]
     totals: TotalsJson<'a>,
     same_written_later: u64,
@@ -217,7 +212,6 @@ struct PlanJson<'a> {
 #[serde(rename_all = "camelCase")]
 struct DivergenceJson {
     known: bool,
-    revision: StandbyRevision,
-    offset: u64,
-    promoted_revision: PrimaryRevision,
+    #[serde(flatten)]
+    at: Divergence,
 }

@@ -179,16 +179,3 @@ pub struct TotalsJson<'a> {
     creations: u64,
     same: u64,
 }
-
-/// A list of keys in a JSON document.
-#[derive(Serialize)]
-pub struct KeysJson<'a, T = ListedKey> {
-    count: u64,
-    keys: &'a [T],
-}
-
-impl<'a, T> From<&'a CappedList<T>> for KeysJson<'a, T> {
-    fn from(listed: &'a CappedList<T>) -> Self {
-        KeysJson { count: listed.count, keys: &listed.first }
-    }
-}

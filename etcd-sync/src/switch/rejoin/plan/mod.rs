@@ -13,7 +13,7 @@ mod terms;
 pub use self::baseline::Baseline;
 pub use self::classify::{Change, ClassifiedKey, Divergence, KeyClass, KeyPair, Origin, classify_key};
 pub use self::clusters::{Cluster, Clusters, History, StartingPoint};
-pub use self::differences::{Differences, KeysJson, ListedKey, Note, TotalsJson, planned_steps};
+pub use self::differences::{Differences, ListedKey, Note, TotalsJson, planned_steps};
 pub use self::local_keys::LocalKeys;
 pub use self::refusal::PairRefusal;
 pub use self::result::{CompactedRange, FinalComparison, RejoinResult, recovered_outcome, warning};

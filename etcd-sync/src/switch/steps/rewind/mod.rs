@@ -134,19 +134,10 @@ impl<'a> RewindSteps<'a> {
         let mut waiting = pair.standby.get_many(entries, 0);
         let mut keys = Vec::with_capacity(earlier.len());
         for (key, value) in earlier {
-            let mut stored = Stored {
-                live: live.try_next().await.context(unreadable)?.flatten(),
-                waiting: None,
-                is_local: is_local(key),
-            };
-            if waiting_keys.contains(key) {
-                stored.waiting = waiting
-                    .try_next()
-                    .await
-                    .context(unreadable)?
-                    .flatten()
-                    .map(|kv| KeyValue { key: key.clone(), ..kv });
-            }
+            let live = live.try_next().await.context(unreadable)?.flatten();
+            let entry = if waiting_keys.contains(key) { waiting.try_next().await.context(unreadable)? } else { None };
+            let waiting = entry.flatten().map(|kv| KeyValue { key: key.clone(), ..kv });
+            let stored = Stored { live, waiting, is_local: is_local(key) };
             let wanted = value.version.as_ref().map(|version| key_value(key, &version.value));
             encryption
                 .unwrap_keys(&Vec::from_iter(stored.live.iter().chain(&stored.waiting).cloned().chain(wanted)))

@@ -72,9 +72,7 @@ impl Difference {
     pub fn reason_code(self) -> Option<&'static str> {
         match self {
             Difference::Missed | Difference::Deleting | Difference::Finished => None,
-            Difference::Surplus(SurplusReason::Local) => Some("local"),
-            Difference::Surplus(SurplusReason::Leftover) => Some("leftover"),
-            Difference::Surplus(SurplusReason::Orphan) => Some("orphan"),
+            Difference::Surplus(reason) => Some(reason.name()),
             Difference::Mismatched(drift) => Some(drift.name()),
         }
     }

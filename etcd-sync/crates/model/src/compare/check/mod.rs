@@ -29,6 +29,7 @@ use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::link::drift::Drift;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::waiting::Waiting;
+use etcd_sync_core::named_enum;
 use etcd_sync_core::object::Header;
 use etcd_sync_core::scope::{Decision, Scope};
 use etcd_sync_core::walk::{Chunk, Joined, join};
@@ -41,16 +42,17 @@ pub const LISTED_KEYS_MAX: usize = 100_000;
 /// Maximum number of differences per kind with object details. The rest keep only their key.
 pub const DESCRIBED_MAX: usize = 10_000;
 
-/// Why a key is on the standby only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum SurplusReason {
-    /// Recorded as created on the standby.
-    Local,
-    /// Synchronized earlier and since deleted on the primary, or of unknown origin.
-    Leftover,
-    /// A local object, such as a pod, in a deleted namespace. No controller will remove it.
-    Orphan,
+named_enum! {
+    /// Why a key is on the standby only.
+    #[derive(Hash, Deserialize)]
+    SurplusReason::name {
+        /// Recorded as created on the standby.
+        Local = "local",
+        /// Synchronized earlier and since deleted on the primary, or of unknown origin.
+        Leftover = "leftover",
+        /// A local object, such as a pod, in a deleted namespace. No controller will remove it.
+        Orphan = "orphan",
+    }
 }
 
 /// How a key differs.
@@ -123,12 +125,13 @@ pub struct Object {
 }
 
 /// A truncated list with its total count.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct CappedList<T = Finding> {
-    /// Up to [`LISTED_KEYS_MAX`] items, in key order.
-    pub first: Vec<T>,
     /// The total, including items that are not listed.
     pub count: u64,
+    /// Up to [`LISTED_KEYS_MAX`] items, in key order.
+    #[serde(rename = "keys")]
+    pub first: Vec<T>,
 }
 
 impl<T> Default for CappedList<T> {

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use etcd_sync_core::object::object_key::ObjectKey;
 use etcd_sync_core::scope::Scope;
 
+use super::Kind;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
 use super::spec::{self, Binding};
-use super::{Kind, Limits};
 
 #[derive(Debug)]
 pub(super) struct Bindings {
@@ -23,8 +23,8 @@ pub fn is_binding(name: &ObjectKey<'_>) -> bool {
 }
 
 impl Bindings {
-    pub fn new(limits: &Limits) -> Self {
-        Bindings { partly_in_scope: BoundedMap::new(limits.bindings), local_accounts: BoundedMap::new(limits.bindings) }
+    pub fn new(max: usize) -> Self {
+        Bindings { partly_in_scope: BoundedMap::new(max), local_accounts: BoundedMap::new(max) }
     }
 
     pub fn add_local_account(&mut self, key: &Bytes) {

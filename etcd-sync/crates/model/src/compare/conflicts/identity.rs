@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
+use super::Kind;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
 use super::uid::Uid;
-use super::{Kind, Limits};
 use etcd_sync_core::object::Owner;
 
 /// Maximum number of dependents listed per replaced object.
@@ -26,8 +26,8 @@ struct Owned {
 }
 
 impl Identities {
-    pub fn new(limits: &Limits) -> Self {
-        Identities { replaced: BoundedMap::new(limits.replaced), owned: BoundedMap::new(limits.owners) }
+    pub fn new(max: usize) -> Self {
+        Identities { replaced: BoundedMap::new(max), owned: BoundedMap::new(max) }
     }
 
     /// Records that the object with UID `old` is replaced.

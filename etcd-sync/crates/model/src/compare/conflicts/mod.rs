@@ -48,44 +48,13 @@ pub struct Limits {
     pub examples: usize,
     /// UIDs of objects that will be on the standby (32 bytes each).
     pub uids: usize,
-    /// Objects scanned before their owners.
-    pub waiting: usize,
-    /// Objects with another UID on the standby.
-    pub replaced: usize,
-    /// Owners referenced by local objects.
-    pub owners: usize,
-    /// Addresses and ports of Services, on each side.
-    pub services: usize,
-    /// PersistentVolumes, and claims.
-    pub volumes: usize,
-    /// Nodes of the standby, each with its labels.
-    pub nodes: usize,
-    /// Objects that call webhooks.
-    pub webhooks: usize,
-    /// Role bindings where only the binding or its ServiceAccount is in scope, and local ServiceAccounts.
-    pub bindings: usize,
-    /// Namespaces and CRDs that are being deleted.
-    pub deleting: usize,
-    /// Pairs of resource and version.
-    pub versions: usize,
+    /// Entries in each other table, such as the volumes, or the objects that are scanned before their owners.
+    pub entries: usize,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Limits {
-            examples: 1_000,
-            uids: 1_000_000,
-            waiting: 100_000,
-            replaced: 100_000,
-            owners: 50_000,
-            services: 50_000,
-            volumes: 50_000,
-            nodes: 10_000,
-            webhooks: 5_000,
-            bindings: 50_000,
-            deleting: 5_000,
-            versions: 5_000,
-        }
+        Limits { examples: 1_000, uids: 1_000_000, entries: 100_000 }
     }
 }
 
@@ -138,16 +107,16 @@ pub struct Conflicts {
 impl Conflicts {
     pub fn new(limits: Limits) -> Self {
         Conflicts {
-            identities: identity::Identities::new(&limits),
-            owners: owner::Owners::new(&limits),
-            services: service::Services::new(&limits),
-            volumes: volume::Volumes::new(&limits),
-            zones: zone::Zones::new(&limits),
-            webhooks: webhook::Webhooks::new(&limits),
-            bindings: binding::Bindings::new(&limits),
-            versions: version::Versions::new(&limits),
+            identities: identity::Identities::new(limits.entries),
+            owners: owner::Owners::new(limits),
+            services: service::Services::new(limits.entries),
+            volumes: volume::Volumes::new(limits.entries),
+            zones: zone::Zones::new(limits.entries),
+            webhooks: webhook::Webhooks::new(limits.entries),
+            bindings: binding::Bindings::new(limits.entries),
+            versions: version::Versions::new(limits.entries),
             outside: outside::ExternalResources::default(),
-            deleting: BoundedMap::new(limits.deleting),
+            deleting: BoundedMap::new(limits.entries),
             unreadable: 0,
             primary_names: Names::default(),
             found: ConflictCollector::new(limits.examples),
@@ -177,7 +146,7 @@ impl Conflicts {
         if let Some(primary) = primary.filter(|_| action == KeyAction::Written) {
             self.add_synchronized_object(scope, key, prefix, &name, primary);
             if let Some(standby) = standby.filter(|standby| standby.header.uid != primary.header.uid) {
-                let until = kind_of(scope, key).map(|kind| kind.until);
+                let until = kind_of(scope, key);
                 if until == Some(WaitUntil::Promotion) {
                     self.volumes.add_name_collision(key);
                 } else if is_entry_point(scope, key) && waits(scope, key, Some(primary.header)) {
@@ -323,7 +292,7 @@ impl Conflicts {
     fn add_synchronized_crd(&mut self, scope: &Scope, key: &Bytes, prefix: &str, plain: &[u8]) -> bool {
         let Some(crd) = Crd::read(plain) else { return false };
         self.versions.add_crd_versions(&crd);
-        self.webhooks.add_conversion_webhook(scope, key, prefix, crd);
+        self.webhooks.add_conversion_webhook(scope, key, prefix, &crd);
         true
     }
 

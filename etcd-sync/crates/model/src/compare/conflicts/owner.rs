@@ -35,8 +35,8 @@ struct Waiting {
 }
 
 impl Owners {
-    pub fn new(limits: &Limits) -> Self {
-        Owners { uids_max: limits.uids, waiting_max: limits.waiting, ..Owners::default() }
+    pub fn new(limits: Limits) -> Self {
+        Owners { uids_max: limits.uids, waiting_max: limits.entries, ..Owners::default() }
     }
 
     /// Records the UID of an object that will exist on the standby.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
-use super::{Kind, Limits, spec};
+use super::{Kind, spec};
 
 /// An address or port that must be unique among Services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -36,8 +36,7 @@ pub(super) struct Services {
 }
 
 impl Services {
-    pub fn new(limits: &Limits) -> Self {
-        let max = limits.services;
+    pub fn new(max: usize) -> Self {
         Services { written: BoundedMap::new(max), local: BoundedMap::new(max), local_keys: BoundedMap::new(max) }
     }
 

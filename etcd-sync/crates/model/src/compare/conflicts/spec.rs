@@ -6,6 +6,7 @@ use etcd_sync_core::object::wire::{Field, WireError, fields};
 use etcd_sync_core::object::{Encoding, document};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 /// A subset of an object's fields that can be decoded from protobuf or JSON.
 pub(super) trait Spec: DeserializeOwned + Default {
@@ -34,10 +35,7 @@ fn object(plain: &[u8]) -> Option<&[u8]> {
 
 fn message<T: Spec>(bytes: &[u8]) -> Result<T, WireError> {
     let mut read = T::default();
-    for field in fields(bytes) {
-        let (tag, field) = field?;
-        read.field(tag, field)?;
-    }
+    nested_message(&mut read, Field::Bytes(bytes))?;
     Ok(read)
 }
 
@@ -152,7 +150,6 @@ spec!(
     WebhookConfiguration { 2 "webhooks" webhooks: Vec<Webhook> = repeated_message }
 );
 spec!(Webhook {
-    1 "name" name: String = text,
     2 "clientConfig" client_config: ClientConfig = nested_message,
     4 "failurePolicy" failure_policy: String = text,
 });
@@ -175,8 +172,8 @@ pub(super) struct CrdSpec {
     pub names: CrdNames,
     #[serde(default, deserialize_with = "or_default")]
     pub versions: Vec<CrdVersion>,
-    #[serde(default, deserialize_with = "or_default")]
-    pub conversion: Conversion,
+    #[serde(default)]
+    conversion: Value,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -189,34 +186,15 @@ pub(super) struct CrdVersion {
     pub name: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
-pub(super) struct Conversion {
-    #[serde(default, deserialize_with = "or_default")]
-    pub strategy: String,
-    /// Used by `v1beta1` CRDs.
-    #[serde(default, rename = "webhookClientConfig", deserialize_with = "or_default")]
-    client_config: ClientConfig,
-    /// Used by `v1` CRDs.
-    #[serde(default, deserialize_with = "or_default")]
-    webhook: ConversionWebhook,
-}
-
-#[derive(Debug, Default, Deserialize)]
-struct ConversionWebhook {
-    #[serde(default, rename = "clientConfig", deserialize_with = "or_default")]
-    client_config: ClientConfig,
-}
-
-impl Conversion {
-    /// The Service of the conversion webhook, if there is one.
-    pub fn service(self) -> Option<ServiceReference> {
-        let service = self.client_config.service.or(self.webhook.client_config.service);
-        service.filter(|_| self.strategy == "Webhook")
-    }
-}
-
 impl Crd {
     pub fn read(plain: &[u8]) -> Option<Crd> {
         serde_json::from_slice(plain).ok()
+    }
+
+    /// The Service of the conversion webhook, if there is one.
+    pub fn conversion_service(&self) -> Option<ServiceReference> {
+        let conversion = Some(&self.spec.conversion).filter(|conversion| conversion["strategy"] == "Webhook")?;
+        let services = ["/webhookClientConfig/service", "/webhook/clientConfig/service"];
+        services.iter().find_map(|path| ServiceReference::deserialize(conversion.pointer(path)?).ok())
     }
 }

@@ -330,8 +330,7 @@ fn api_versions_are_checked_against_those_served_by_the_standby() {
 
 #[test]
 fn exceeded_limits_are_reported() {
-    let limits =
-        Limits { examples: 1, uids: 1, replaced: 1, services: 1, volumes: 1, deleting: 1, ..Limits::default() };
+    let limits = Limits { examples: 1, uids: 1, entries: 1 };
     let mut fixture = Fixture::with(limits);
     for name in ["a", "b"] {
         fixture.add_key(
@@ -362,7 +361,7 @@ fn exceeded_limits_are_reported() {
 
 #[test]
 fn dependents_with_resolved_owners_do_not_count_toward_the_tracking_limit() {
-    let mut fixture = Fixture::with(Limits { waiting: 8, ..Limits::default() });
+    let mut fixture = Fixture::with(Limits { entries: 8, ..Limits::default() });
     for round in 0..10 {
         for index in 0..8 {
             let uid = format!("c{round}-{index}");

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::Kind;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
 use super::spec::Crd;
-use super::{Kind, Limits};
 use etcd_sync_core::object::object_key::ObjectKey;
 
 /// The group-versions from API discovery, such as `v1` and `apps/v1`.
@@ -42,8 +42,7 @@ struct Stored {
 }
 
 impl Versions {
-    pub fn new(limits: &Limits) -> Self {
-        let max = limits.versions;
+    pub fn new(max: usize) -> Self {
         Versions { stored: BoundedMap::new(max), standby: BoundedMap::new(max), defined: BoundedMap::new(max) }
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
-use super::{Kind, Limits, spec};
+use super::{Kind, spec};
 use etcd_sync_core::scope::{Decision, Scope};
 
 /// A claim by its name and UID.
@@ -54,12 +54,12 @@ struct Claim {
 }
 
 impl Volumes {
-    pub fn new(limits: &Limits) -> Self {
+    pub fn new(max: usize) -> Self {
         Volumes {
-            volumes: BoundedMap::new(limits.volumes),
-            claims: BoundedMap::new(limits.volumes),
-            taken: BoundedMap::new(limits.volumes),
-            own_claims: BoundedMap::new(limits.volumes),
+            volumes: BoundedMap::new(max),
+            claims: BoundedMap::new(max),
+            taken: BoundedMap::new(max),
+            own_claims: BoundedMap::new(max),
         }
     }
 

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
+use super::Kind;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
 use super::service::Services;
 use super::spec::{self, Crd, ServiceReference};
-use super::{Kind, Limits};
 use etcd_sync_core::scope::{Decision, Scope};
 
 #[derive(Debug)]
@@ -23,8 +23,8 @@ struct Call {
 }
 
 impl Webhooks {
-    pub fn new(limits: &Limits) -> Self {
-        Webhooks { calls: BoundedMap::new(limits.webhooks) }
+    pub fn new(max: usize) -> Self {
+        Webhooks { calls: BoundedMap::new(max) }
     }
 
     /// Records a synchronized webhook configuration. Returns `false` if decoding fails.
@@ -39,8 +39,8 @@ impl Webhooks {
     }
 
     /// Records a synchronized CRD.
-    pub fn add_conversion_webhook(&mut self, scope: &Scope, key: &Bytes, prefix: &str, crd: Crd) {
-        self.add_call(scope, key, prefix, Kind::ConversionWebhook, crd.spec.conversion.service());
+    pub fn add_conversion_webhook(&mut self, scope: &Scope, key: &Bytes, prefix: &str, crd: &Crd) {
+        self.add_call(scope, key, prefix, Kind::ConversionWebhook, crd.conversion_service());
     }
 
     pub fn finish(&self, scope: &Scope, services: &Services, found: &mut ConflictCollector, gaps: &mut Vec<String>) {

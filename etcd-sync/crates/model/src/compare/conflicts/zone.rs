@@ -11,7 +11,7 @@ use etcd_sync_core::object::Header;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
 use super::spec::NodeSelectorRequirement as Requirement;
-use super::{Kind, Limits, spec};
+use super::{Kind, spec};
 
 /// The zone and region labels, each with its deprecated name.
 const TOPOLOGY_LABELS: [[&str; 2]; 2] = [
@@ -37,8 +37,8 @@ struct Placement {
 }
 
 impl Zones {
-    pub fn new(limits: &Limits) -> Self {
-        Zones { nodes: BoundedMap::new(limits.nodes), volumes: BoundedMap::new(limits.volumes) }
+    pub fn new(max: usize) -> Self {
+        Zones { nodes: BoundedMap::new(max), volumes: BoundedMap::new(max) }
     }
 
     /// Records the labels of a standby Node.
