@@ -37,16 +37,18 @@ pub fn changing_manager(before: &[u8], after: &[u8]) -> Option<String> {
 
 /// The entries of an object, without those of its status.
 fn entries(plain: &[u8]) -> Option<Vec<Entry>> {
-    let mut entries: Vec<Entry> = match Object::of(plain)? {
+    Some(all_entries(plain)?.into_iter().filter(|entry| !entry.is_status()).collect())
+}
+
+fn all_entries(plain: &[u8]) -> Option<Vec<Entry>> {
+    Some(match Object::of(plain)? {
         Object::Protobuf(object) => {
             fields_at_path(object, &[METADATA, MANAGED_FIELDS]).into_iter().map(protobuf_entry).collect()
         }
         Object::Document(object) => {
             object.pointer("/metadata/managedFields")?.as_array()?.iter().map(json_entry).collect()
         }
-    };
-    entries.retain(|entry| entry.subresource != "status");
-    Some(entries)
+    })
 }
 
 /// The time of the last write to an object apart from its status, in Unix seconds; `None` if the object does not record it.
@@ -54,11 +56,15 @@ pub fn last_write_time(plain: &[u8]) -> Option<i64> {
     entries(plain)?.iter().map(|entry| entry.seconds).max().filter(|seconds| *seconds > 0)
 }
 
-/// Whether an object records that only its status was written since a time in Unix seconds. An entry without a time, like
-/// that of the scale subresource, can be of any age.
-pub fn is_unedited_since(plain: &[u8], seconds: i64) -> bool {
-    let entries = entries(plain).unwrap_or_default();
-    !entries.is_empty() && entries.iter().all(|entry| (1..seconds).contains(&entry.seconds))
+/// Whether an object records a write of its status, and no other write, since a time in Unix seconds.
+///
+/// An entry without a time, like that of the scale subresource, can be of any age. The removal of a field renews no
+/// entry, so old entries alone prove nothing.
+pub fn has_only_status_writes_since(plain: &[u8], seconds: i64) -> bool {
+    let (status, others): (Vec<_>, Vec<_>) = all_entries(plain).into_iter().flatten().partition(Entry::is_status);
+    status.iter().any(|entry| entry.seconds >= seconds)
+        && !others.is_empty()
+        && others.iter().all(|entry| (1..seconds).contains(&entry.seconds))
 }
 
 #[derive(PartialEq, Eq)]
@@ -66,6 +72,12 @@ struct Entry {
     manager: String,
     subresource: String,
     seconds: i64,
+}
+
+impl Entry {
+    fn is_status(&self) -> bool {
+        self.subresource == "status"
+    }
 }
 
 fn protobuf_entry(entry: &[u8]) -> Entry {

@@ -215,6 +215,7 @@ impl LossCounter<'_> {
         let is_user_data = match history.approval.as_ref().filter(|given| given.covers(&ctx.scope, &standby.key)) {
             Some(approval) if !approval.is_edited_later(&ctx.config.keyring, standby) => return Ok(()),
             Some(_) if value.can_be_saved(*saved) => true,
+            Some(approval) if approval.allows_unsaved_edits() => return Ok(()),
             Some(_) => return Err(Ended::Refused(SessionRefusal::EditedAfterApproval)),
             None if checkpoint.installed_until.is_some_and(is_from_installer) => return Ok(()),
             None if overwrites.allows(ctx.config.deletion_limits, *saved, value) => installed_at().is_none(),

@@ -102,7 +102,10 @@ impl<'a> OverwriteCounter<'a> {
         let Some(primary) = primary.filter(|primary| self.replaces(primary, standby)) else { return };
         if let Some(approval) = self.approval.as_ref().filter(|approval| approval.covers(self.scope, &standby.key)) {
             if approval.is_edited_later(self.keyring, standby) {
-                self.result.edited_after_approval += ValueCount::of(standby, primary);
+                self.result.is_only_installation = false;
+                if !approval.allows_unsaved_edits() {
+                    self.result.edited_after_approval += ValueCount::of(standby, primary);
+                }
             }
             return;
         }
@@ -127,7 +130,7 @@ impl<'a> OverwriteCounter<'a> {
 
     pub fn finish(self) -> Overwrites {
         let mut result = self.result;
-        result.is_only_installation &= result.replaced.keys + result.edited_after_approval.keys == 0;
+        result.is_only_installation &= result.replaced.keys == 0;
         match self.evidence.map(|evidence| evidence.evaluate()) {
             Some(Some((until, not_new))) => {
                 result.installed_until = not_new.is_none().then_some(until);

@@ -30,7 +30,7 @@ pub struct Overwrites {
     pub keys: u64,
     /// Values to save. Those that an approval covers are not included.
     pub replaced: ValueCount,
-    /// Values in the approved groups that were written after the approval. They are saved too.
+    /// Values in the approved groups that were written after the approval, and must be saved too.
     pub edited_after_approval: ValueCount,
     /// The installer's objects that do not count towards the limits.
     pub installer_objects: ValueCount,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use etcd_sync_core::etcd::kv::{KeyRange, Revision};
 use etcd_sync_core::etcd::request::Op;
-use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Evidence, Group};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group};
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::link::state::{Checkpoint, Phase};
 use etcd_sync_core::revision::StandbyRevision;
@@ -163,9 +163,11 @@ fn value_that_cannot_be_saved_after_the_approval_needs_only_one_more() {
         assert_eq!(run.pair.daemon.refused, Some(SessionRefusal::EditedAfterApproval));
         assert!(values(&run.pair.standby)[name(0).as_bytes()] == large);
         run.approve();
-        run.pair.standby.write(vec![put(&name(0), &large)]);
+        run.pair.standby.write(vec![put(&name(0), &large), put(&name(1), "small")]);
         run.pair.run();
         assert_eq!(run.pair.daemon.refused, None);
+        let saved = run.pair.standby.state(&KeyRange::prefix(&run.pair.keys().saved_prefix), Revision::MAX);
+        assert_eq!(Vec::from_iter(saved.into_values().map(|kv| kv.value)), [Bytes::from("small")]);
         assert!(values(&run.pair.standby) == values(&run.pair.primary));
     }
 }
@@ -277,8 +279,7 @@ impl Run {
         let keys = self.pair.keys();
         let stored = self.pair.standby.get(&keys.approval_request).expect("an approval is pending");
         let request = ApprovalRequest::decode(&stored.value).expect("it is valid");
-        let is_first = request.evidence != Evidence::EditedAfterApproval;
-        let standby_revision = is_first.then_some(StandbyRevision(self.pair.standby.revision));
+        let standby_revision = Some(StandbyRevision(self.pair.standby.revision));
         let approval = Approval { standby_revision, ..approval_of(request, vec![Group::default()], self.pair.now_ms) };
         self.pair.standby.write(vec![Op::Put { key: keys.approval, value: approval.encode(), lease: 0 }]);
         self.pair.daemon.refused = None;

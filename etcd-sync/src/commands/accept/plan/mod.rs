@@ -8,7 +8,7 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::etcd::kv::{KeyValue, Revision, printable};
 use etcd_sync_core::etcd::request::TxnReply;
-use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Evidence, Group, is_same_request};
+use etcd_sync_core::link::approval::{Approval, ApprovalRequest, Group, is_same_request};
 use etcd_sync_core::link::fence::{NotStandby, ensure_standby};
 use etcd_sync_core::link::history::RaftMark;
 use etcd_sync_core::revision::StandbyRevision;
@@ -132,10 +132,7 @@ impl AcceptPlan {
     /// Builds the approval for the groups that were found now. `earlier` is the stored one that it replaces.
     pub fn approval(&self, mark: Option<RaftMark>, earlier: Option<&Approval>, by: &str) -> Approval {
         let grant = Grant { request: &self.request, primary_raft: mark, earlier, by, now_ms: self.now_ms };
-        // Otherwise, a client that never stops writing would keep the first sync from ever being approved.
-        let covers_later_writes = self.request.evidence == Evidence::EditedAfterApproval;
-        let standby_revision = (!covers_later_writes).then_some(self.standby_revision);
-        Approval { standby_revision, ..grant.approval(self.groups.keys().cloned()) }
+        Approval { standby_revision: Some(self.standby_revision), ..grant.approval(self.groups.keys().cloned()) }
     }
 }
 

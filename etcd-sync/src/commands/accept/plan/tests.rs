@@ -252,7 +252,7 @@ fn approval_keeps_earlier_valid_approvals() {
 }
 
 #[test]
-fn only_the_second_approval_of_a_first_sync_covers_later_writes() {
+fn only_the_second_approval_of_a_first_sync_allows_unsaved_edits() {
     let leases = Evidence::LeasedKeys { prefixes: vec!["/app/".into()] };
     let mut plan = AcceptPlan { standby_revision: StandbyRevision(7), ..plan(Topic::Deletions) };
     plan.request.evidence = leases.clone();
@@ -260,7 +260,8 @@ fn only_the_second_approval_of_a_first_sync_covers_later_writes() {
     assert_eq!(first.standby_revision, Some(StandbyRevision(7)));
     plan.request.evidence = Evidence::EditedAfterApproval;
     let second = plan.approval(None, Some(&first), "me");
-    assert_eq!(second.standby_revision, None);
+    assert_eq!(second.standby_revision, Some(StandbyRevision(7)));
+    assert!(!first.allows_unsaved_edits() && second.allows_unsaved_edits());
     assert!(second.matches(Topic::Deletions, &leases));
     assert!(plan.text(1, &Site::default()).contains("Values that clients write after this approval"));
 }

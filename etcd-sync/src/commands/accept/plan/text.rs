@@ -115,7 +115,10 @@ impl AcceptPlan {
         }
         if request.evidence == Evidence::EditedAfterApproval {
             text.push('\n');
-            text += &paragraph("Values that clients write after this approval are replaced, and are not saved.");
+            text += &paragraph(
+                "Values that clients write after this approval are saved only while the standby has room for them. \
+                 The others are replaced, and are lost.",
+            );
         }
         if self.is_first_sync && self.total.replaced > 0 {
             text.push('\n');

@@ -44,7 +44,7 @@ pub enum Evidence {
     SmallerPrimary,
     #[error("the first sync would replace more values than the limit allows")]
     OverwriteLimit,
-    /// The approval of this evidence also covers the values that are written after it.
+    /// The approval of this evidence also covers later values that the standby has no room to save.
     #[error("since the last approval, clients have written more values than the standby can save")]
     EditedAfterApproval,
     /// Before the first sync, the standby has keys with a lease below these prefixes.

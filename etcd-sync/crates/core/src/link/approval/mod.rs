@@ -13,7 +13,7 @@ use super::history::RaftMark;
 use crate::etcd::cluster_id::ClusterId;
 use crate::etcd::kv::KeyValue;
 use crate::object::encryption::Keyring;
-use crate::object::managers::is_unedited_since;
+use crate::object::managers::has_only_status_writes_since;
 use crate::revision::StandbyRevision;
 use crate::scope::Scope;
 use crate::{named_enum, versioned_record};
@@ -254,9 +254,15 @@ impl Approval {
     pub fn is_edited_later(&self, keyring: &Keyring, standby: &KeyValue) -> bool {
         let is_later = |revision| self.standby_revision.is_some_and(|saved| StandbyRevision(revision) > saved);
         let since = self.given_ms.seconds().cast_signed() - CLOCK_MARGIN_SECONDS;
-        let is_unedited =
-            || keyring.decrypt(&standby.key, &standby.value).is_ok_and(|plain| is_unedited_since(&plain, since));
-        is_later(standby.create_revision) || is_later(standby.mod_revision) && !is_unedited()
+        let plain = || keyring.decrypt(&standby.key, &standby.value);
+        let is_status_update = || plain().is_ok_and(|plain| has_only_status_writes_since(&plain, since));
+        is_later(standby.create_revision) || is_later(standby.mod_revision) && !is_status_update()
+    }
+
+    /// Whether a first sync may replace later edits that the standby has no room to save. Otherwise, a client that
+    /// never stops writing would keep it from ever being approved.
+    pub fn allows_unsaved_edits(&self) -> bool {
+        self.matches(Topic::Deletions, &Evidence::EditedAfterApproval)
     }
 }
 
@@ -378,6 +384,9 @@ mod tests {
             (r#"{"time":"2027-01-15T08:00:01Z"}"#, 5, 11, true),
             (r#"{"time":"2027-01-15T07:59:00Z"}"#, 5, 11, true),
             (r#"{"subresource":"scale"}"#, 5, 11, true),
+            // The removal of a field leaves all entries as old as they were.
+            (r#"{"time":"2026-01-01T00:00:01Z"}"#, 5, 11, true),
+            (r#"{"time":"2026-01-01T00:00:01Z","subresource":"status"}"#, 5, 11, true),
             (r#"{"time":"2027-01-15T08:00:01Z","subresource":"status"}"#, 5, 11, false),
             (r#"{"time":"2027-01-15T08:00:01Z","subresource":"status"}"#, 11, 11, true),
         ] {
