@@ -3,19 +3,15 @@
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::content::header;
+use etcd_sync_model::fields::{FAILURE_POLICY, Fields, Path, SERVICE_NAME, SERVICE_NAMESPACE, WEBHOOKS};
 use etcd_sync_model::findings::{Check, Finding, WarningId};
-use etcd_sync_model::recovery::fields::{Fields, Path};
 
 const NAME: Path = Path("/metadata/name", &[1, 1]);
 const LABELS: Path = Path("/metadata/labels", &[1, 11]);
-const WEBHOOKS: Path = Path("/webhooks", &[2]);
 const RULES: Path = Path("/rules", &[3]);
 const OPERATIONS: Path = Path("/operations", &[1]);
 const API_GROUPS: Path = Path("/apiGroups", &[2, 1]);
 const RESOURCES: Path = Path("/resources", &[2, 3]);
-const FAILURE_POLICY: Path = Path("/failurePolicy", &[4]);
-const SERVICE_NAMESPACE: Path = Path("/clientConfig/service/namespace", &[2, 1, 1]);
-const SERVICE_NAME: Path = Path("/clientConfig/service/name", &[2, 1, 2]);
 const ENDPOINTS: Path = Path("/endpoints", &[2]);
 const TARGET_UID: Path = Path("/targetRef/uid", &[4, 4]);
 const READY: Path = Path("/conditions/ready", &[2, 1]);
@@ -40,7 +36,7 @@ impl Webhook {
         let Some(object) = Fields::of(keyring, stored) else { return Vec::new() };
         let is_mutating = header(keyring, stored).is_some_and(|header| header.kind == "MutatingWebhookConfiguration");
         let has = |rule: &Fields, list: Path, matches: fn(&str) -> bool| {
-            rule.all_with_empty(list).iter().map(Fields::to_text).any(|name| name == "*" || matches(&name))
+            rule.texts(list).iter().any(|name| name == "*" || matches(name))
         };
         let admits_pods = |rule: &Fields| {
             has(rule, OPERATIONS, |operation| operation == "CREATE")

@@ -8,9 +8,8 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::object::definition::version_name;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::recovery::fields::{ANNOTATIONS, Fields, Path};
+use etcd_sync_model::fields::{ANNOTATIONS, Fields, Path, RECLAIM_POLICY};
 use etcd_sync_model::recovery::object::{self, CLAIMS, SERVICES, VOLUMES};
-use etcd_sync_model::recovery::relations::RECLAIM_POLICY;
 use serde::Serialize;
 
 /// The reason why an earlier value must not be written.

@@ -5,7 +5,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::object::definition::Version;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::plural::{Spelling, plural};
-use etcd_sync_model::recovery::fields::{Fields, Path};
+use etcd_sync_model::fields::{Fields, Path};
 
 /// Splits a normalized name, or that of a CRD, into the kind or resource and the group.
 pub fn split(name: &str) -> (&str, Option<&str>) {

@@ -11,17 +11,13 @@ use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::definitions::DefinitionNames;
 use etcd_sync_core::scope::pods::NamespacePods;
 
-use crate::recovery::fields::{Fields, Path};
+use crate::fields::{Fields, Path, SUBJECT_KIND, SUBJECT_NAME, SUBJECT_NAMESPACE, SUBJECTS};
 
 /// The directories of the bindings, which must be added before the roles.
 pub const BINDINGS: [&str; 2] = ["clusterrolebindings/", "rolebindings/"];
 pub const ROLES: [&str; 2] = ["clusterroles/", "roles/"];
 
 const LABELS: Path = Path("/metadata/labels", &[1, 11]);
-const SUBJECTS: Path = Path("/subjects", &[2]);
-const SUBJECT_KIND: Path = Path("/kind", &[1]);
-const SUBJECT_NAME: Path = Path("/name", &[3]);
-const SUBJECT_NAMESPACE: Path = Path("/namespace", &[4]);
 const ROLE_KIND: Path = Path("/roleRef/kind", &[3, 2]);
 const ROLE_NAME: Path = Path("/roleRef/name", &[3, 3]);
 const RULES: Path = Path("/rules", &[2]);

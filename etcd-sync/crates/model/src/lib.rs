@@ -6,6 +6,7 @@ pub mod access;
 pub mod compare;
 pub mod damage;
 pub mod direction;
+pub mod fields;
 pub mod findings;
 pub mod hiding;
 pub mod hook_record;

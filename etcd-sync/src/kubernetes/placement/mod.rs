@@ -12,7 +12,7 @@ use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::holds::name as namespaced_name;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::pods::NamespacePods;
-use etcd_sync_model::recovery::fields::{Fields, Path};
+use etcd_sync_model::fields::{Fields, Path};
 use etcd_sync_model::workloads::Workload;
 use etcd_sync_pair::cluster::read::{Scan, has_any};
 use k8s_openapi::api::core::v1::{Node, PodSpec};

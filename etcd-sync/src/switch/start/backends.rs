@@ -8,7 +8,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::link::waiting::{SERVICES, WEBHOOK_DIRECTORIES};
 use etcd_sync_core::scope::content::header;
 use etcd_sync_core::scope::pods::PODS;
-use etcd_sync_model::recovery::fields::{Fields, Path};
+use etcd_sync_model::fields::{Fields, Path};
 use etcd_sync_model::workloads::Workload;
 use etcd_sync_pair::cluster::read::{Scan, get_existing};
 use etcd_sync_pair::workloads::unready_on_primary;

@@ -8,9 +8,8 @@ use etcd_sync_core::object::{Encoding, document};
 use etcd_sync_core::scope::Scope;
 use serde::Serialize;
 
-use super::fields::{Fields, MAGIC_BYTES, Path, RAW};
 use super::object::{self, VOLUMES};
-use super::relations::RECLAIM_POLICY;
+use crate::fields::{Fields, MAGIC_BYTES, Path, RAW, RECLAIM_POLICY};
 
 const RETAIN: &str = "Retain";
 

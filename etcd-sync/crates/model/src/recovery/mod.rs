@@ -10,7 +10,6 @@ pub mod brake;
 pub mod deletions;
 pub mod dependents;
 pub mod families;
-pub mod fields;
 pub mod installers;
 pub mod losses;
 pub mod object;

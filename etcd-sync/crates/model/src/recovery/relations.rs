@@ -7,13 +7,11 @@ use etcd_sync_core::object::Header;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 
-use super::fields::{ANNOTATIONS, Fields, Path};
 use super::object::{self, VOLUMES};
+use crate::fields::{ANNOTATIONS, Fields, RECLAIM_POLICY};
 
 /// The start of the names of Helm's Secrets or ConfigMaps. They record a release, and grant no access.
 const RELEASE_RECORD: &str = "sh.helm.release.v1.";
-
-pub const RECLAIM_POLICY: Path = Path("/spec/persistentVolumeReclaimPolicy", &[2, 5]);
 
 /// A group of objects with a leading one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

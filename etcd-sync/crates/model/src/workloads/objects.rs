@@ -9,7 +9,7 @@ use etcd_sync_core::object::{header, pod};
 use etcd_sync_core::scope::content;
 
 use super::{Cause, Problem};
-use crate::recovery::fields::{Fields, Path};
+use crate::fields::{Fields, Path};
 
 const REPLICAS: Path = Path("/spec/replicas", &[2, 1]);
 const SCHEDULED_NODES: Path = Path("/status/desiredNumberScheduled", &[3, 3]);

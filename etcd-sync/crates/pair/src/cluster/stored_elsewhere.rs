@@ -10,7 +10,7 @@ use etcd_sync_core::etcd::kv::{KeyRange, KeyValue};
 use etcd_sync_core::etcd::request::{Page, ReadRange};
 use etcd_sync_core::link::stored_elsewhere::{MAIN_ETCD_MARK, NEVER_EMPTY, overridden};
 use etcd_sync_core::scope::Scope;
-use etcd_sync_model::recovery::fields::{ANNOTATIONS, Fields, Path};
+use etcd_sync_model::fields::{ANNOTATIONS, Fields, Path};
 use futures_util::TryStreamExt;
 
 use super::distribution::recognize;

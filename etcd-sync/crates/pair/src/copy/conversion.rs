@@ -5,7 +5,7 @@ use common_kube::discovery::Resource;
 use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::scope::Scope;
 use etcd_sync_core::scope::content::CRDS;
-use etcd_sync_model::recovery::fields::{Fields, Path};
+use etcd_sync_model::fields::{Fields, Path};
 
 /// The namespace of the conversion webhook's Service, in a CRD of `v1beta1` and of `v1`. CRDs are stored as JSON.
 const NAMESPACE: [Path; 2] = [

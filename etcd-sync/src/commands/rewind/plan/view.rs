@@ -7,8 +7,8 @@ use common_text::escape_json;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::encryption::{Keyring, Undecryptable};
 use etcd_sync_core::scope::Scope;
+use etcd_sync_model::fields::RECLAIM_POLICY;
 use etcd_sync_model::recovery::object;
-use etcd_sync_model::recovery::relations::RECLAIM_POLICY;
 use serde_json::{Value, json};
 
 pub use common_decode::Credentials;

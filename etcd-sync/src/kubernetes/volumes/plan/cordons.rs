@@ -3,7 +3,7 @@
 use common_text::quoted;
 use etcd_sync_core::etcd::kv::{KeyValue, printable};
 use etcd_sync_core::object::encryption::Keyring;
-use etcd_sync_model::recovery::fields::{Fields, Path};
+use etcd_sync_model::fields::{Fields, Path};
 
 use crate::output::task::ManualTask;
 

@@ -17,8 +17,8 @@ use etcd_sync_core::object::encryption::Keyring;
 use etcd_sync_core::object::{Header, header};
 use etcd_sync_core::scope::pods::PODS;
 use etcd_sync_core::scope::{Scope, content};
+use etcd_sync_model::fields::{Fields, Path};
 use etcd_sync_model::journal::{Pod, PodOwner, VolumePods};
-use etcd_sync_model::recovery::fields::{Fields, Path};
 
 pub use self::cordons::{Cordons, NODES};
 pub use self::text::{

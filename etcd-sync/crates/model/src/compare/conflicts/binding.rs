@@ -7,7 +7,7 @@ use etcd_sync_core::scope::Scope;
 use super::Kind;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
-use super::spec::{self, Binding};
+use crate::fields::{Fields, SUBJECT_KIND, SUBJECT_NAME, SUBJECT_NAMESPACE, SUBJECTS};
 
 #[derive(Debug)]
 pub(super) struct Bindings {
@@ -34,13 +34,14 @@ impl Bindings {
     /// Records a binding of the primary that is synchronized, or that is filtered and absent on the standby. Returns
     /// `false` if decoding fails.
     pub fn add(&mut self, scope: &Scope, key: &[u8], is_written: bool, plain: &[u8]) -> bool {
-        let Some(((prefix, relative), Binding { subjects })) = scope.split(key).zip(spec::read(plain)) else {
+        let Some(((prefix, relative), binding)) = scope.split(key).zip(Fields::of_well_formed(plain)) else {
             return false;
         };
         let own_namespace = ObjectKey::parse(relative).and_then(|name| name.namespace).unwrap_or_default();
-        for subject in subjects.iter().filter(|subject| subject.kind == "ServiceAccount") {
-            let namespace = if subject.namespace.is_empty() { own_namespace } else { &subject.namespace };
-            let name = format!("{namespace}/{}", subject.name);
+        for subject in binding.all(SUBJECTS).iter().filter(|subject| subject.text(SUBJECT_KIND) == "ServiceAccount") {
+            let namespace = subject.text(SUBJECT_NAMESPACE);
+            let namespace = if namespace.is_empty() { own_namespace } else { &namespace };
+            let name = format!("{namespace}/{}", subject.text(SUBJECT_NAME));
             let account = Bytes::from(format!("{prefix}serviceaccounts/{name}"));
             if scope.in_scope(&account) != is_written {
                 let kind = if is_written { Kind::AccountAbsent } else { Kind::BindingAbsent };

@@ -5,6 +5,7 @@
 
 mod binding;
 mod bounded;
+mod crd;
 mod identity;
 mod kind;
 mod names;
@@ -12,7 +13,6 @@ mod outside;
 mod owner;
 mod report;
 mod service;
-mod spec;
 mod uid;
 mod version;
 mod volume;
@@ -33,8 +33,8 @@ pub use self::version::{CRD_STORAGE_VERSION, ServedVersions};
 pub use self::volume::{NeededClaim, needed_claim};
 
 use self::bounded::BoundedMap;
+use self::crd::Crd;
 use self::report::ConflictCollector;
-use self::spec::Crd;
 use etcd_sync_core::link::waiting::{WaitUntil, is_entry_point, kind_of, waits};
 use etcd_sync_core::object::Header;
 use etcd_sync_core::object::object_key::ObjectKey;

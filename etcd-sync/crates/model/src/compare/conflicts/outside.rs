@@ -9,8 +9,11 @@ use etcd_sync_core::scope::directory::directory;
 use etcd_sync_core::scope::profile::Class;
 use etcd_sync_core::scope::profiles::Profiles;
 
+use super::Kind;
 use super::report::ConflictCollector;
-use super::{Kind, spec};
+use crate::fields::{Fields, Path};
+
+const SERVICE_TYPE: Path = Path("/spec/type", &[2, 4]);
 
 /// The report label for Services that provision a load balancer.
 const LOAD_BALANCERS: &str = "services of type LoadBalancer";
@@ -55,7 +58,7 @@ fn load_balancer(name: &ObjectKey<'_>, plain: &[u8]) -> Option<String> {
 
 /// Whether a stored Service has the type LoadBalancer.
 pub fn is_load_balancer(plain: &[u8]) -> bool {
-    spec::read::<spec::Service>(plain).is_some_and(|service| service.spec.service_type == "LoadBalancer")
+    Fields::of_well_formed(plain).is_some_and(|service| service.text(SERVICE_TYPE) == "LoadBalancer")
 }
 
 /// Returns the `--defer` name of the resource, if its controllers change external systems.

@@ -4,9 +4,17 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 
+use super::Kind;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
-use super::{Kind, spec};
+use crate::fields::{Fields, Path};
+
+const CLUSTER_IP: Path = Path("/spec/clusterIP", &[2, 3]);
+const CLUSTER_IPS: Path = Path("/spec/clusterIPs", &[2, 18]);
+const PORTS: Path = Path("/spec/ports", &[2, 1]);
+const NODE_PORT: Path = Path("/nodePort", &[5]);
+const HEALTH_CHECK_NODE_PORT: Path = Path("/spec/healthCheckNodePort", &[2, 12]);
+const CIDRS: Path = Path("/spec/cidrs", &[2, 1]);
 
 /// An address or port that must be unique among Services.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -17,15 +25,16 @@ pub enum Allocation {
 
 /// Returns the cluster IPs of a stored Service, or an empty list if decoding fails.
 pub fn cluster_ips(plain: &[u8]) -> Vec<String> {
-    let spec = spec::read::<spec::Service>(plain).unwrap_or_default().spec;
-    let mut addresses = if spec.cluster_ips.is_empty() { vec![spec.cluster_ip] } else { spec.cluster_ips };
+    let Some(service) = Fields::of_well_formed(plain) else { return Vec::new() };
+    let listed = service.texts(CLUSTER_IPS);
+    let mut addresses = if listed.is_empty() { vec![service.text(CLUSTER_IP)] } else { listed };
     addresses.retain(|address| !address.is_empty());
     addresses
 }
 
 /// Returns the networks of a stored ServiceCIDR, or `None` if decoding fails.
 pub fn service_networks(plain: &[u8]) -> Option<Vec<String>> {
-    Some(spec::read::<spec::ServiceCidr>(plain)?.spec.cidrs)
+    Some(Fields::of_well_formed(plain)?.texts(CIDRS))
 }
 
 #[derive(Debug)]
@@ -85,10 +94,11 @@ impl Services {
 
 /// Returns the addresses and node ports of a stored Service, or `None` if decoding fails.
 pub fn allocations(plain: &[u8]) -> Option<Vec<Allocation>> {
-    let spec::Service { spec } = spec::read(plain)?;
-    let addresses = spec.cluster_ips.iter().chain([&spec.cluster_ip]);
+    let service = Fields::of_well_formed(plain)?;
+    let addresses = service.texts(CLUSTER_IPS).into_iter().chain([service.text(CLUSTER_IP)]);
     // Skips `None` (headless) and the empty string.
     let addresses = addresses.filter_map(|text| text.parse().ok()).map(Allocation::Address);
-    let ports = spec.ports.iter().map(|port| port.node_port).chain([spec.health_check_node_port]);
+    let ports = service.all(PORTS).into_iter().filter_map(|port| port.number(NODE_PORT));
+    let ports = ports.chain(service.number(HEALTH_CHECK_NODE_PORT)).map(u64::cast_signed);
     Some(addresses.chain(ports.filter(|port| *port > 0).map(Allocation::NodePort)).collect())
 }

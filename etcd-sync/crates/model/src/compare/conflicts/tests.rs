@@ -431,3 +431,10 @@ fn volume_is_reported_if_no_standby_node_matches_its_affinity_and_zone() {
     ];
     assert_eq!(fixture.found(), expected);
 }
+
+#[test]
+fn malformed_spec_is_unreadable_instead_of_empty() {
+    let with_spec = |spec: &[u8]| protobuf("v1", "Service", "u", b"", &field(2, spec));
+    assert_eq!(allocations(&with_spec(b"")), Some(Vec::new()));
+    assert_eq!(allocations(&with_spec(b"\x1a\x0810.0")), None);
+}

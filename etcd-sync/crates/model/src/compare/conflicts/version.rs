@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::Kind;
 use super::bounded::BoundedMap;
+use super::crd::Crd;
 use super::report::ConflictCollector;
-use super::spec::Crd;
 use etcd_sync_core::object::object_key::ObjectKey;
 
 /// The group-versions from API discovery, such as `v1` and `apps/v1`.
@@ -72,7 +72,8 @@ impl Versions {
     /// Records a synchronized CRD.
     pub fn add_crd_versions(&mut self, crd: &Crd) {
         let resource = Resource { group: Some(crd.spec.group.clone()), plural: crd.spec.names.plural.clone() };
-        self.defined.entry(resource, || crd.spec.versions.iter().map(|version| version.name.clone()).collect());
+        self.defined
+            .entry(resource, || crd.spec.versions.iter().flatten().map(|version| version.name.clone()).collect());
     }
 
     pub fn finish(&self, served: Option<&ServedVersions>, found: &mut ConflictCollector, gaps: &mut Vec<String>) {

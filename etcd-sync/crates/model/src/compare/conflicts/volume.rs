@@ -5,10 +5,15 @@
 
 use bytes::Bytes;
 
+use super::Kind;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
-use super::{Kind, spec};
+use crate::fields::{Fields, Path, RECLAIM_POLICY};
 use etcd_sync_core::scope::{Decision, Scope};
+
+const CLAIM_NAMESPACE: Path = Path("/spec/claimRef/namespace", &[2, 4, 2]);
+const CLAIM_NAME: Path = Path("/spec/claimRef/name", &[2, 4, 3]);
+const CLAIM_UID: Path = Path("/spec/claimRef/uid", &[2, 4, 4]);
 
 /// A claim by its name and UID.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,10 +25,14 @@ pub struct NeededClaim {
 
 /// Returns the claim whose absence would make the storage driver destroy the backing volume, if there is one.
 pub fn needed_claim(plain: &[u8]) -> Option<NeededClaim> {
-    let spec::PersistentVolumeSpec { claim_ref: claim, reclaim_policy, .. } =
-        spec::read::<spec::PersistentVolume>(plain)?.spec;
-    let is_needed = !claim.uid.is_empty() && reclaim_policy != "Retain";
-    is_needed.then(|| NeededClaim { name: format!("{}/{}", claim.namespace, claim.name), uid: claim.uid })
+    let volume = Fields::of_well_formed(plain)?;
+    bound_claim(&volume).filter(|_| volume.text(RECLAIM_POLICY) != "Retain")
+}
+
+/// A claim reference without a UID means that the volume is not bound yet.
+fn bound_claim(volume: &Fields) -> Option<NeededClaim> {
+    let name = format!("{}/{}", volume.text(CLAIM_NAMESPACE), volume.text(CLAIM_NAME));
+    Some(NeededClaim { name, uid: volume.text(CLAIM_UID) }).filter(|claim| !claim.uid.is_empty())
 }
 
 #[derive(Debug)]
@@ -86,18 +95,14 @@ impl Volumes {
 
     /// Records a synchronized volume. Returns `false` if decoding fails.
     pub fn add_synchronized(&mut self, key: &Bytes, prefix: &str, plain: &[u8]) -> bool {
-        let Some(spec::PersistentVolume { spec }) = spec::read(plain) else { return false };
-        let claim = spec.claim_ref;
-        // A claim reference without a UID means that the volume is not bound yet.
-        if claim.name.is_empty() || claim.uid.is_empty() {
-            return true;
-        }
-        let claim_name = format!("{}/{}", claim.namespace, claim.name);
+        let Some(stored) = Fields::of_well_formed(plain) else { return false };
+        let claim = bound_claim(&stored).filter(|_| !stored.text(CLAIM_NAME).is_empty());
+        let Some(NeededClaim { name: claim_name, uid }) = claim else { return true };
         let volume = Volume {
             claim: Bytes::from(format!("{prefix}persistentvolumeclaims/{claim_name}")),
             claim_name,
-            uid: claim.uid,
-            reclaim_policy: spec.reclaim_policy,
+            uid,
+            reclaim_policy: stored.text(RECLAIM_POLICY),
         };
         self.volumes.entry(key.clone(), || volume);
         true

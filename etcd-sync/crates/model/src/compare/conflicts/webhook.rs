@@ -4,9 +4,10 @@ use bytes::Bytes;
 
 use super::Kind;
 use super::bounded::BoundedMap;
+use super::crd::{Crd, ServiceReference};
 use super::report::ConflictCollector;
 use super::service::Services;
-use super::spec::{self, Crd, ServiceReference};
+use crate::fields::{FAILURE_POLICY, Fields, SERVICE_NAME, SERVICE_NAMESPACE, WEBHOOKS};
 use etcd_sync_core::scope::{Decision, Scope};
 
 #[derive(Debug)]
@@ -29,11 +30,13 @@ impl Webhooks {
 
     /// Records a synchronized webhook configuration. Returns `false` if decoding fails.
     pub fn add_admission_webhooks(&mut self, scope: &Scope, key: &Bytes, prefix: &str, plain: &[u8]) -> bool {
-        let Some(spec::WebhookConfiguration { webhooks }) = spec::read(plain) else { return false };
-        for webhook in webhooks {
+        let Some(configuration) = Fields::of_well_formed(plain) else { return false };
+        for webhook in configuration.all(WEBHOOKS) {
             // The API server's default is Fail.
-            let kind = if webhook.failure_policy == "Ignore" { Kind::WebhookIgnore } else { Kind::WebhookFail };
-            self.add_call(scope, key, prefix, kind, webhook.client_config.service);
+            let kind = if webhook.text(FAILURE_POLICY) == "Ignore" { Kind::WebhookIgnore } else { Kind::WebhookFail };
+            let service =
+                ServiceReference { namespace: webhook.text(SERVICE_NAMESPACE), name: webhook.text(SERVICE_NAME) };
+            self.add_call(scope, key, prefix, kind, Some(service).filter(|service| !service.name.is_empty()));
         }
         true
     }

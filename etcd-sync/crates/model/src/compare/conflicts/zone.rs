@@ -8,10 +8,13 @@ use std::collections::{BTreeMap, HashMap};
 use bytes::Bytes;
 use etcd_sync_core::object::Header;
 
+use super::Kind;
 use super::bounded::BoundedMap;
 use super::report::ConflictCollector;
-use super::spec::NodeSelectorRequirement as Requirement;
-use super::{Kind, spec};
+use crate::fields::{Fields, Path};
+
+const AFFINITY_TERMS: Path = Path("/spec/nodeAffinity/required/nodeSelectorTerms", &[2, 9, 1, 1]);
+const EXPRESSIONS: Path = Path("/matchExpressions", &[1]);
 
 /// The zone and region labels, each with its deprecated name.
 const TOPOLOGY_LABELS: [[&str; 2]; 2] = [
@@ -34,6 +37,13 @@ pub(super) struct Zones {
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Placement {
     terms: Vec<Vec<Requirement>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Requirement {
+    key: String,
+    operator: String,
+    values: Vec<String>,
 }
 
 impl Zones {
@@ -80,9 +90,9 @@ impl Placement {
             Some(Requirement { key: (*key).to_owned(), operator: "In".to_owned(), values })
         };
         let labels: Vec<Requirement> = TOPOLOGY_LABELS.iter().flatten().filter_map(from_label).collect();
-        let affinity = spec::read::<spec::PersistentVolume>(plain)?.spec.node_affinity;
-        let term = |term: spec::NodeSelectorTerm| term.expressions.into_iter().chain(labels.iter().cloned()).collect();
-        let mut terms: Vec<Vec<Requirement>> = affinity.required.terms.into_iter().map(term).collect();
+        let affinity = Fields::of_well_formed(plain)?.all_with_empty(AFFINITY_TERMS);
+        let term = |term: &Fields| term.all(EXPRESSIONS).iter().map(Requirement::of).chain(labels.clone()).collect();
+        let mut terms: Vec<Vec<Requirement>> = affinity.iter().map(term).collect();
         if terms.is_empty() {
             terms.push(labels);
         }
@@ -110,6 +120,14 @@ impl Placement {
 }
 
 impl Requirement {
+    fn of(expression: &Fields) -> Requirement {
+        Requirement {
+            key: expression.text(Path("/key", &[1])),
+            operator: expression.text(Path("/operator", &[2])),
+            values: expression.texts(Path("/values", &[3])),
+        }
+    }
+
     fn is_met_by(&self, node: &Labels) -> bool {
         let current_name =
             || TOPOLOGY_LABELS.iter().find(|[_, deprecated]| *deprecated == self.key).map(|[name, _]| *name);

@@ -17,6 +17,19 @@ pub(crate) const RAW: u32 = 2;
 pub struct Path(pub &'static str, pub &'static [u32]);
 
 pub const ANNOTATIONS: Path = Path("/metadata/annotations", &[1, 12]);
+pub const RECLAIM_POLICY: Path = Path("/spec/persistentVolumeReclaimPolicy", &[2, 5]);
+
+/// The subjects of a RoleBinding or a ClusterRoleBinding, and the fields of one.
+pub(crate) const SUBJECTS: Path = Path("/subjects", &[2]);
+pub(crate) const SUBJECT_KIND: Path = Path("/kind", &[1]);
+pub(crate) const SUBJECT_NAME: Path = Path("/name", &[3]);
+pub(crate) const SUBJECT_NAMESPACE: Path = Path("/namespace", &[4]);
+
+/// The webhooks of a validating or a mutating configuration, and the fields of one.
+pub const WEBHOOKS: Path = Path("/webhooks", &[2]);
+pub const FAILURE_POLICY: Path = Path("/failurePolicy", &[4]);
+pub const SERVICE_NAMESPACE: Path = Path("/clientConfig/service/namespace", &[2, 1, 1]);
+pub const SERVICE_NAME: Path = Path("/clientConfig/service/name", &[2, 1, 2]);
 
 /// A decrypted object, or a part of one.
 #[derive(Clone, PartialEq, Eq)]
@@ -42,6 +55,15 @@ impl Fields {
         }
     }
 
+    /// Like [`Fields::of_plain`], but `None` if the protobuf of the object or of its `spec` is malformed, so that an
+    /// unreadable field does not count as absent. Subjects and webhooks have the tag of `spec`.
+    pub(crate) fn of_well_formed(plain: &[u8]) -> Option<Fields> {
+        let is_message = |one: &Fields| matches!(one, Fields::Bytes(bytes) if fields(bytes).all(|field| field.is_ok()));
+        Fields::of_plain(&Bytes::copy_from_slice(plain)).filter(|object| {
+            matches!(object, Fields::Json(_)) || (is_message(object) && object.with_tag(2).iter().all(is_message))
+        })
+    }
+
     /// The value of a field, or the elements of a list. An empty string counts as absent.
     pub fn all(&self, path: Path) -> Vec<Fields> {
         let mut found = self.all_with_empty(path);
@@ -65,6 +87,11 @@ impl Fields {
     /// A string field. Empty if it is absent.
     pub fn text(&self, path: Path) -> String {
         self.all(path).last().map(Fields::to_text).unwrap_or_default()
+    }
+
+    /// A list of strings, including empty ones.
+    pub fn texts(&self, path: Path) -> Vec<String> {
+        self.all_with_empty(path).iter().map(Fields::to_text).collect()
     }
 
     /// A number, or a boolean as 0 or 1.
