@@ -1,6 +1,6 @@
 //! Separates the mistake that engaged the brake from other deletions of the same minute.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use bytes::Bytes;
 use common_text::{UnixMs, count, quoted};
@@ -13,6 +13,7 @@ use etcd_sync_undo_log::{EarlierValue, EntryKind, History, Unreadable, Version};
 
 use super::deletions::{self, Deletion, PAUSE_MS};
 use super::object;
+use super::relations::{self, Group};
 
 /// Applied deletions that had no part in engaging the brake. Each synchronized prefix holds the data of its own
 /// application, so only the operator knows whether they belong to the same mistake.
@@ -62,6 +63,17 @@ pub fn before_deletions_since(history: &History, since_ms: UnixMs) -> Result<Opt
         found = found.or(deletion.filter(|_| UnixMs(commit.at_ms) >= since_ms).map(|entry| entry.revision));
     })?;
     Ok(found.map(|revision| history.before(PrimaryRevision(revision))))
+}
+
+/// The Helm releases with an edited record. [`before_mistake`] needs only the values of their records, because only an
+/// edit can start a deletion earlier than its key shows.
+pub fn edited_releases(history: &History, scope: &Scope) -> Result<HashSet<Group>, Unreadable> {
+    let mut releases = HashSet::new();
+    history.for_each_commit(|commit| {
+        let edits = commit.changes().filter(|entry| entry.kind() == EntryKind::Updated);
+        releases.extend(edits.filter_map(|entry| relations::recorded_release(scope, &entry.key)));
+    })?;
+    Ok(releases)
 }
 
 /// The revision to which a failover should return, if deletions of the mistake have passed the brake. Those are the ones

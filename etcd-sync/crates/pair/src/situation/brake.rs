@@ -6,13 +6,14 @@ use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::link::side::Side;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_model::read_error::ReadError;
-use etcd_sync_model::recovery::brake::before_mistake;
+use etcd_sync_model::recovery::brake::{before_mistake, edited_releases};
+use etcd_sync_model::recovery::relations::recorded_release;
 use etcd_sync_model::snapshot::ClusterSnapshot;
-use etcd_sync_undo_log::{History, Moment, Part};
+use etcd_sync_undo_log::{Entry, History, Moment, Part};
 
 use super::Observer;
 use crate::read::read_error;
-use crate::undo_log::{self, LogError, LogPart};
+use crate::undo_log::{self, LoadedLog, LogError, LogPart};
 
 /// The longest mistake that is followed back to its start.
 const LOOK_BACK_MS: u64 = 10 * 60 * 1_000;
@@ -38,11 +39,15 @@ impl Observer {
             return Ok(found);
         }
         let since_ms = request.asked_ms - LOOK_BACK_MS;
-        let log = match undo_log::load(standby, &pair.keys, scope, LogPart::Since(since_ms)).await {
-            Err(LogError::Unavailable(_)) => return Ok(None),
-            loaded => loaded.map_err(read_error)?.log,
-        };
+        let LoadedLog { log, mut segments, .. } =
+            match undo_log::load(standby, &pair.keys, scope, LogPart::Since(since_ms)).await {
+                Err(LogError::Unavailable(_)) => return Ok(None),
+                loaded => loaded.map_err(read_error)?,
+            };
         let history = History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None });
+        let edited = edited_releases(&history, scope).map_err(read_error)?;
+        let is_needed = |entry: &Entry| recorded_release(scope, &entry.key).is_some_and(|one| edited.contains(&one));
+        segments.load_values(is_needed).await.map_err(read_error)?;
         let encryption = Encryption::load(encryption_config.as_deref()).map_err(read_error)?;
         let found = before_mistake(&history, scope, &encryption.keyring, &request).map_err(read_error)?;
         *brake_moment = Some((state, found));

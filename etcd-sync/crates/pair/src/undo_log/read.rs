@@ -32,13 +32,16 @@ pub struct LoadedLog {
     pub recorder: Recorder,
     /// False if other clients' changes during an interrupted rewind were compacted.
     pub is_complete: bool,
+    /// Loads the values that [`LogPart::Since`] omits.
+    pub segments: Segments,
 }
 
 /// The segments that [`load`] returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogPart {
     Whole,
-    /// The segments that were written from this time on, in Unix milliseconds. They are not enough for a replay.
+    /// The segments that were written from this time on, in Unix milliseconds. They are not enough for a replay, and
+    /// may lack their values until [`Segments::load_values`].
     Since(UnixMs),
     /// Only the changes that are not stored yet. They are not enough for a replay.
     Unstored,
@@ -82,16 +85,19 @@ async fn load_at(
     let (Some(span), Some(checkpoint)) = (stored.head.span, record.checkpoint.get()?) else {
         return Err(unavailable(None));
     };
+    let mut reader = Segments::new(standby, &log_keys, record.revision.get());
     let mut segments = Vec::new();
     if part != LogPart::Unstored {
         let (mut wanted, _) =
             stored.head.sort_keys(&log_keys, &segment_keys(standby, &log_keys, record.revision.get()).await?);
         wanted.retain(|segment| span.contains(segment));
         check_size(&wanted, stored.head.bytes)?;
-        if let LogPart::Since(since_ms) = part {
+        segments = if let LogPart::Since(since_ms) = part {
             wanted.retain(|segment| segment.written_ms >= since_ms);
-        }
-        segments = Segments::new(standby, &log_keys, record.revision.get()).read(&wanted).await?;
+            reader.read_outlines(&wanted).await?
+        } else {
+            reader.read(&wanted).await?
+        };
     }
     let mut recorded = record_since(standby, keys, scope, span.cursor, record.revision).await?;
     // The log was complete when the rewind stopped replication, so the history since has no change of the primary.
@@ -108,7 +114,7 @@ async fn load_at(
     let complete_ms = UndoLog::complete_until(applied, record.primary_contact.as_ref());
     let log =
         UndoLog { earliest: span.earliest, latest, complete_ms, resync_revision: PrimaryRevision::ZERO, segments };
-    Ok(LoadedLog { log, record, head: stored, recorder, is_complete })
+    Ok(LoadedLog { log, record, head: stored, recorder, is_complete, segments: reader })
 }
 
 /// The reason why a recorder's entries do not lead to the standby's present state.

@@ -2,14 +2,16 @@ use common_text::UnixMs;
 use etcd_sync_core::etcd::cluster_id::ClusterId;
 use etcd_sync_core::revision::PrimaryRevision;
 use etcd_sync_core::scope::{Scope, ScopeConfig};
+use etcd_sync_model::recovery::brake::edited_releases;
+use etcd_sync_model::recovery::relations::Group;
 use etcd_sync_undo_log::EntryKind::{self, Deleted, Marked, Updated};
 use etcd_sync_undo_log::{Commit, Entry, History, Moment, Part, Segment, UndoLog, Version};
 
 use super::*;
 use crate::commands::rewind::plan::bursts::{Source, find};
 
-/// The flags of the printed commands. Each change has its time in seconds, and their revisions count from 11.
-fn printed(changes: impl IntoIterator<Item = (u64, EntryKind, KeyValue)>) -> Vec<String> {
+/// Each change has its time in seconds, and their revisions count from 11.
+fn history(changes: impl IntoIterator<Item = (u64, EntryKind, KeyValue)>) -> History {
     let mut segment = Segment::default();
     for (revision, (seconds, kind, kv)) in (11..).zip(changes) {
         let previous = Some(Version { value: kv.value, is_waiting: false });
@@ -24,7 +26,12 @@ fn printed(changes: impl IntoIterator<Item = (u64, EntryKind, KeyValue)>) -> Vec
         resync_revision: PrimaryRevision::ZERO,
         segments: vec![segment.compress().into()],
     };
-    let history = &History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None });
+    History::of(Part { log, primary: ClusterId::UNKNOWN, ending: None })
+}
+
+/// The flags of the printed commands.
+fn printed(changes: impl IntoIterator<Item = (u64, EntryKind, KeyValue)>) -> Vec<String> {
+    let history = &history(changes);
     let scope =
         &Scope::new(&ScopeConfig { plain_prefixes: vec!["/gateway/".into()], ..ScopeConfig::default() }).unwrap();
     let bursts = find(Source { history, scope, keyring: &Keyring::none(), is_former: false, braked_ms: None }).unwrap();
@@ -83,4 +90,12 @@ fn uninstallation_begins_with_the_edit_of_its_record_and_an_upgrade_is_none() {
     assert!(printed(changes[..2].to_vec()).is_empty());
     assert_eq!(printed(changes[..3].to_vec()), ["--to revision:12 --namespace shop"]);
     assert_eq!(printed(changes), ["--to revision:12 --until revision:15 --namespace shop"]);
+}
+
+#[test]
+fn brake_needs_the_records_of_an_edited_release_only() {
+    let record = |name: &str| plain(&format!("secrets/shop/sh.helm.release.v1.{name}.v1"));
+    let changes = [(0, Deleted, record("a")), (0, Updated, record("b")), (0, Updated, plain("secrets/shop/c"))];
+    let edited = Vec::from_iter(edited_releases(&history(changes), &scope()).unwrap());
+    assert_eq!(edited, [Group::Release { namespace: "shop".into(), name: "b".into() }]);
 }
