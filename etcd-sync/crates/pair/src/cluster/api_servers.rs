@@ -79,7 +79,7 @@ pub async fn is_running_below(
 pub async fn await_renewal(etcd: &Etcd, scope: &Scope, since: Revision) -> Result<bool, Error> {
     let deadline = Instant::now() + RENEWAL_TIMEOUT;
     while Instant::now() < deadline {
-        if newest_lease(etcd, scope).await?.is_some_and(|lease| lease.mod_revision > since) {
+        if leases(etcd, scope).await?.iter().any(|lease| lease.mod_revision > since) {
             return Ok(true);
         }
         sleep(POLL_INTERVAL).await;
@@ -87,13 +87,13 @@ pub async fn await_renewal(etcd: &Etcd, scope: &Scope, since: Revision) -> Resul
     Ok(false)
 }
 
-/// The key of the lease that an API server has renewed last, without its value.
-pub async fn newest_lease(etcd: &Etcd, scope: &Scope) -> Result<Option<KeyValue>, Error> {
+/// The keys of all leases that API servers renew, without their values.
+pub async fn leases(etcd: &Etcd, scope: &Scope) -> Result<Vec<KeyValue>, Error> {
     let mut leases = Vec::new();
     for range in [ENDPOINT_LEASES, IDENTITY_LEASES].map(|directory| scope.ranges_below(directory)).concat() {
         leases.extend(etcd.read(ReadRange { range, limit: SERVERS_MAX, keys_only: true, revision: 0 }).await?.kvs);
     }
-    Ok(leases.into_iter().max_by_key(|lease| lease.mod_revision))
+    Ok(leases)
 }
 
 /// With `--endpoint-reconciler-type=none`, a server has only its identity Lease.

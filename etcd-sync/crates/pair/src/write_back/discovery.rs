@@ -8,12 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use common_etcd::{Error, Etcd};
 use common_kms::Encryption;
-use etcd_sync_core::etcd::kv::KeyValue;
+use etcd_sync_core::etcd::kv::{KeyValue, Revision};
 use etcd_sync_core::etcd::request::ReadRange;
 use etcd_sync_core::scope::Scope;
 use futures_util::TryStreamExt;
 
-use crate::cluster::api_servers::{RENEWAL_INTERVAL, is_running, newest_lease};
+use crate::cluster::api_servers::{RENEWAL_INTERVAL, is_running, leases};
 use crate::cluster::read::get_at;
 
 /// The garbage collector discovers kinds every 30 seconds, and then starts their watches.
@@ -35,20 +35,28 @@ pub async fn time_to_discover(
     let newest = pages.iter().flat_map(|page| &page.kvs).map(|crd| crd.create_revision).max();
     let Some(created) = newest else { return Ok(Duration::ZERO) };
 
-    // The first renewal may have followed the creation at once, so only the intervals between renewals count.
-    let is_later = |lease: &KeyValue| lease.mod_revision > created;
+    // One lease is proof enough. That of a restarted API server has a short history.
     let mut left = DISCOVERY_TIME;
-    let mut lease = newest_lease(etcd, scope).await?.filter(is_later);
-    while !left.is_zero()
-        && let Some(renewal) = lease
-    {
-        lease = match get_at(etcd, renewal.key, renewal.mod_revision - 1).await {
-            Err(Error::Compacted { .. }) => None,
-            earlier => earlier?.filter(is_later),
-        };
-        if lease.is_some() {
-            left = left.saturating_sub(RENEWAL_INTERVAL);
+    for lease in leases(etcd, scope).await? {
+        left = left.min(DISCOVERY_TIME.saturating_sub(renewed_for(etcd, lease, created).await?));
+        if left.is_zero() {
+            break;
         }
     }
     Ok(left)
+}
+
+/// The time for which a lease is known to have been renewed after the revision `since`, up to [`DISCOVERY_TIME`]. The first
+/// renewal may have followed at once, so only the intervals between renewals count.
+async fn renewed_for(etcd: &Etcd, mut lease: KeyValue, since: Revision) -> Result<Duration, Error> {
+    let mut time = Duration::ZERO;
+    while time < DISCOVERY_TIME && lease.mod_revision > since {
+        lease = match get_at(etcd, lease.key, lease.mod_revision - 1).await {
+            Ok(Some(earlier)) if earlier.mod_revision > since => earlier,
+            Ok(_) | Err(Error::Compacted { .. }) => break,
+            Err(error) => return Err(error),
+        };
+        time += RENEWAL_INTERVAL;
+    }
+    Ok(time)
 }

@@ -25,6 +25,8 @@ async fn wait_for_a_new_crd_shrinks_with_each_renewal_of_an_api_server() -> Resu
         cluster.put_leased(API_SERVER, "").await?;
         ensure!(seconds().await? == expected, "{expected}");
     }
+    cluster.put_leased("/registry/masterleases/192.0.2.0", "").await?;
+    ensure!(seconds().await? == 0, "another API server has just started");
     cluster.put(CRD, "edited").await?;
     ensure!(seconds().await? == 0, "the kind is known");
     cluster.delete(CRD).await?;
