@@ -189,9 +189,9 @@ impl<C: Children, K: Observed> Reconciler<K> for Observer<C> {
 async fn connect(access: Access) -> Result<Child> {
     let mut child = Child::connect(access).await?;
     let Some(mut standby) = child.standby.take() else { return Ok(child) };
-    let rules = standby.gate.rules.join(" ");
-    if rules.contains('.') {
-        let kinds = lists::kinds_of(&child, |group| group.contains('.') && rules.contains(group)).await?;
+    let groups = standby.custom_groups();
+    if !groups.is_empty() {
+        let kinds = lists::kinds_of(&child, |group| groups.iter().any(|named| named == group)).await?;
         let kinds = kinds.ok_or_else(|| Error::Unavailable("cannot discover the kinds in the child's gate".into()))?;
         standby.plurals.extend(kinds.into_iter().map(|it| ((it.id.group().to_owned(), it.id.kind), it.plural)));
     }

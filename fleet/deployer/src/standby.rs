@@ -46,6 +46,20 @@ impl Standby {
         Ok(Standby { gate, local_namespaces, scope, plurals: HashMap::new() })
     }
 
+    /// The custom groups whose resources the rules name. The name of an APIService does not count, because its server may
+    /// not run on a standby.
+    pub fn custom_groups(&self) -> Vec<String> {
+        let mut groups = Vec::new();
+        for word in self.gate.rules.iter().flat_map(|rule| rule.split_whitespace()) {
+            match word.split_once('=') {
+                None => groups.extend(word.split_once('.').filter(|(plural, _)| *plural != "*").map(|it| it.1)),
+                Some(("key", key)) => groups.extend(key.split('/').find(|segment| segment.contains('.'))),
+                Some(_) => {}
+            }
+        }
+        groups.into_iter().filter(|group| group.contains('.')).map(str::to_owned).collect()
+    }
+
     /// Whether the deployer manages an object. `has_local_labels` means that its labels keep it from being synchronized.
     pub fn manages(&self, object: &Feed, has_local_labels: bool) -> bool {
         let is_namespace = is_core(object, "Namespace");
@@ -177,6 +191,19 @@ mod tests {
             assert_eq!(standby.manages(&id, false), is_managed, "{id}");
         }
         assert!(Standby::new(Gate { rules: vec!["copy everything".into()], ..Gate::default() }).is_err());
+    }
+
+    #[test]
+    fn only_the_groups_of_named_resources_are_discovered() {
+        let rules = [
+            "include apiservices.apiregistration.k8s.io name=v1beta1.metrics.k8s.io",
+            "include key=/registry/example.com/mice/cpaas-system/a.example.org",
+            "include deployments.apps",
+            "include *.example.net",
+        ];
+        let mut standby = standby_of(&[], false);
+        standby.gate.rules = rules.map(String::from).into();
+        assert_eq!(standby.custom_groups(), ["apiregistration.k8s.io", "example.com"]);
     }
 
     #[test]
