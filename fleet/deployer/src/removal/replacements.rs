@@ -71,6 +71,9 @@ async fn has_taken_over(child: &Child, new: &HelmRelease, old: &[Feed]) -> Resul
     };
     let contents = storage.required_contents(latest.number).await?;
     let wanted = workloads(contents.objects(), &new.spec.options.target_namespace);
+    if wanted.is_empty() {
+        return Ok(latest.status == "deployed");
+    }
     let replacements = find(child, Change { wanted: &wanted, deployed: &[], removed: old, known: &[] }).await?;
     Ok(first_unready(child, &replacements).await?.is_none())
 }
