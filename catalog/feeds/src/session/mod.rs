@@ -181,8 +181,11 @@ impl<'a> Session<'a> {
         self.standby.take_if(|_| !is_blocked);
     }
 
+    /// Sends the reads that are due. A fixed rate allows only one at a time, because a read is charged when it ends.
     fn send_reads(&mut self) {
-        while let Some((id, request)) = self.sequencer.next_read() {
+        while (self.reads.is_empty() || !self.site.limits.has_fixed_rate)
+            && let Some((id, request)) = self.sequencer.next_read()
+        {
             if !request.keys_only {
                 self.pacer.start_probe();
             }
