@@ -44,7 +44,7 @@ pub struct Args {
 
     /// Public host names of the page, if it has no token
     ///
-    /// IP addresses and names inside the cluster always work.
+    /// Without either, it answers only on loopback.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = non_empty_text)]
     allowed_host: Vec<String>,
 }
