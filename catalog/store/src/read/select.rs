@@ -21,6 +21,12 @@ const LABEL_BREAK_EVEN: i64 = 64;
 /// faster.
 const PROBED_VALUES_MAX: usize = 8;
 
+/// The number of versions in the history below which a resource's deletions are found among them, and then sorted.
+const RARE_RESOURCE_VERSIONS: i64 = 1_000;
+
+/// A condition that always holds, but lets a search of all clusters use an index that starts with the cluster.
+const IN_ANY_CLUSTER: &str = "r.cluster IN (SELECT cluster FROM catalog_feeds)";
+
 /// The condition that the history's row `r` is the last version of a key that is deleted now.
 const IS_REMOVED: &str = "r.removed
     AND NOT EXISTS (SELECT 1 FROM resources AS c WHERE c.cluster = r.cluster AND c.etcd_key = r.etcd_key)
@@ -109,6 +115,9 @@ impl<'a> Selection<'a> {
         }
         for label in &query.labels {
             builder.label(transaction, label).await?;
+        }
+        if query.removed {
+            builder.choose_history_index(transaction).await?;
         }
         let tables = builder.tables();
         builder.finish(&tables)
@@ -273,6 +282,26 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
+    /// Chooses the index for deleted objects. `history_removed` has the order, but mixes all resources, so a search for
+    /// a rare resource would read all of it.
+    async fn choose_history_index(&mut self, transaction: &mut Transaction) -> Result<(), Error> {
+        self.access = Access::Scan("history_removed");
+        if self.query.resources.len() != 1 || self.query.owner.is_some() {
+            return Ok(());
+        }
+        let engine = self.parameters.engine;
+        let mut versions = Builder::new(self.query, engine, self.access);
+        versions.resources();
+        versions.conditions.push(IN_ANY_CLUSTER.to_owned());
+        let versions = versions.finish(&format!("resource_history AS r {}", engine.indexed_by("history_object")))?;
+        let sql = format!("SELECT count(*) FROM (SELECT 1 {} LIMIT {RARE_RESOURCE_VERSIONS}) AS found", versions.sql);
+        if transaction.number(&sql, &versions.parameters.values).await? < RARE_RESOURCE_VERSIONS {
+            self.conditions.push(IN_ANY_CLUSTER.to_owned());
+            self.access = Access::Lookup("history_object");
+        }
+        Ok(())
+    }
+
     /// Builds the `FROM` table list.
     fn tables(&mut self) -> String {
         let engine = self.parameters.engine;
@@ -283,7 +312,6 @@ impl<'a> Builder<'a> {
             return tables;
         }
         let index = match self.access {
-            _ if self.query.removed => engine.indexed_by("history_removed"),
             Access::Label => "NOT INDEXED".to_owned(),
             Access::Striped(index) if engine == Engine::Sqlite => {
                 // The plus sign removes the column's type affinity, which would rule out an index on an expression.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use etcd_sync_catalog_core::kind::GroupResource;
-use etcd_sync_catalog_core::query::{Query, Start, parse_fields, parse_list};
+use etcd_sync_catalog_core::query::{Query, Start, parse_fields, parse_group_resource, parse_list};
 use etcd_sync_catalog_core::row::{Change, Position};
 use etcd_sync_catalog_core::version::{Inconvertible, View};
 use etcd_sync_catalog_store::Sweep;
@@ -138,6 +138,20 @@ async fn frequent_queries_use_indexes(database: &Database) -> Result<()> {
     let plan = store.explain(&query, &Start::Offset(100), 20).await?;
     ensure!(!plan.contains("substr") && !plan.contains("Seq Scan"), "{plan}");
     assert_eq!(store.count(&query, &Start::First).await?, OBJECTS as u64 / 3);
+
+    // A search for the deletions of a rare resource must not read those of the others.
+    let deleted = changes.iter().filter_map(|change| match change {
+        Change::Put(new) if new.row.resource.resource == "pods" || new.row.name == "o-2" => Some(new.row.key.clone()),
+        _ => None,
+    });
+    let deletions = Vec::from_iter(deleted.take(1_100).map(|key| Change::Delete { key, revision: OBJECTS + 1 }));
+    apply(&store, &feed("c", 1, OBJECTS + 1), &deletions).await?;
+    for (resource, index, count) in [("replicasets.apps", "history_object", 1), ("pods", "history_removed", 1_099)] {
+        let query = Query { resources: vec![parse_group_resource(resource)], removed: true, ..Query::default() };
+        let plan = store.explain(&query, &Start::First, 20).await?;
+        ensure!(database.file().is_none() || plan.contains(&format!("r USING INDEX {index}")), "{plan}");
+        assert_eq!(store.count(&query, &Start::First).await?, count);
+    }
     Ok(())
 }
 
