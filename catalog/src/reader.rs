@@ -72,18 +72,30 @@ fn in_named_version(query: &Query, stored: StoredRow) -> Result<StoredRow> {
 impl Reader {
     /// Opens the database, which must exist.
     pub async fn open(storage: &StorageArgs) -> Result<Reader> {
+        let reader = Reader::open_without_kinds(storage).await?;
+        Ok(Reader { kinds: reader.store.kinds().await?, ..reader })
+    }
+
+    /// Like [`Reader::open`], but skips the discovery data, which grows with the number of CRDs.
+    pub async fn open_without_kinds(storage: &StorageArgs) -> Result<Reader> {
         let store = Store::open(storage, Access::Read).await?;
         let mut reader = Reader { store, feeds: Vec::new(), kinds: Vec::new(), loaded_ms: 0 };
-        reader.reload().await?;
+        reader.reload_feeds().await?;
         ensure!(!reader.feeds.is_empty(), "the database has no clusters; check --database, or start the catalog");
         Ok(reader)
     }
 
     /// Loads the feeds and the discovery data again.
     pub async fn reload(&mut self) -> Result<()> {
+        self.reload_feeds().await?;
+        self.kinds = self.store.kinds().await?;
+        Ok(())
+    }
+
+    /// Loads only the feeds again.
+    pub async fn reload_feeds(&mut self) -> Result<()> {
         self.feeds = self.store.reported_feeds().await?;
         self.loaded_ms = now_ms();
-        self.kinds = self.store.kinds().await?;
         Ok(())
     }
 

@@ -32,7 +32,7 @@ struct Item<'a> {
 
 /// Runs the command.
 pub async fn run(_args: Args, common: Common) -> Result<ExitCode> {
-    let reader = Reader::open(&common.storage).await?;
+    let reader = Reader::open_without_kinds(&common.storage).await?;
     let mut printer = Printer::new(common.output, &COLUMNS);
     let mut all_current = true;
     for feed in &reader.feeds {

@@ -46,7 +46,7 @@ struct Item<'a> {
 
 /// Runs the command.
 pub async fn run(args: Args, common: Common) -> Result<ExitCode> {
-    let mut reader = Reader::open(&common.storage).await?;
+    let mut reader = Reader::open_without_kinds(&common.storage).await?;
     let cluster = reader.feed(&args.cluster)?.cluster.clone();
     catch_up(&mut reader, &cluster).await?;
     let feed = reader.feed(&cluster)?;
@@ -105,7 +105,7 @@ async fn catch_up(reader: &mut Reader, cluster: &str) -> Result<()> {
             return Ok(());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-        reader.reload().await?;
+        reader.reload_feeds().await?;
     }
 }
 
