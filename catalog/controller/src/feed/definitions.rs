@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common_runtime::retry::Backoff;
-use etcd_sync_catalog_core::kind::{GroupResource, Kind, sort_versions};
+use etcd_sync_catalog_core::decode::Definition;
+use etcd_sync_catalog_core::kind::GroupResource;
 use etcd_sync_catalog_core::table::custom::defined_columns;
-use serde::Deserialize;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
@@ -25,54 +25,6 @@ pub struct Definitions {
     /// `None` until the first attempt to list them has ended. After a failure, `served` has the last known resources.
     pub outcome: Option<Result<(), Error>>,
     pub served: BTreeMap<GroupResource, ServedResource>,
-}
-
-#[derive(Deserialize)]
-struct Crd {
-    spec: Spec,
-    status: Status,
-}
-
-#[derive(Deserialize)]
-struct Spec {
-    group: String,
-    scope: String,
-    names: Names,
-    versions: Vec<Version>,
-    conversion: Option<Conversion>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Names {
-    plural: String,
-    singular: Option<String>,
-    kind: String,
-    short_names: Option<Vec<String>>,
-    categories: Option<Vec<String>>,
-}
-
-#[derive(Deserialize)]
-struct Version {
-    name: String,
-    served: bool,
-    storage: bool,
-}
-
-#[derive(Deserialize)]
-struct Conversion {
-    strategy: String,
-}
-
-#[derive(Deserialize)]
-struct Status {
-    conditions: Option<Vec<Condition>>,
-}
-
-#[derive(Deserialize)]
-struct Condition {
-    r#type: String,
-    status: String,
 }
 
 /// Keeps `definitions` up to date, and notifies `changed` of each change.
@@ -142,40 +94,17 @@ async fn read_crds(
 /// Applies a CRD watch event to `served`, and returns whether it changed.
 fn apply(served: &mut BTreeMap<GroupResource, ServedResource>, event: Event) -> Result<bool, Error> {
     let (Event::Put(json) | Event::Delete(json)) = &event;
-    let Ok(crd) = serde_json::from_slice::<Crd>(json) else { return Ok(false) };
-    let resource = GroupResource::new(&crd.spec.group, &crd.spec.names.plural);
-    match crd.into_served().filter(|_| matches!(event, Event::Put(_))) {
+    let Some(Definition { kind, storage_version, is_established }) = Definition::parse(json) else { return Ok(false) };
+    let resource = kind.resource.clone();
+    match validate(kind).filter(|_| is_established && matches!(event, Event::Put(_))) {
         Some(_) if served.len() >= SERVED_MAX && !served.contains_key(&resource) => Err(too_many()),
-        Some(mut new) => {
-            new.kind.columns = defined_columns(json);
+        Some(mut kind) => {
+            kind.columns = defined_columns(json);
+            let storage_version = storage_version.filter(|version| kind.versions.contains(version));
+            let new = ServedResource { kind, storage_version, is_custom: true };
             Ok(served.insert(resource, new.clone()) != Some(new))
         }
         None => Ok(served.remove(&resource).is_some()),
-    }
-}
-
-impl Crd {
-    /// Converts the CRD to discovery data; `None` if it is not served.
-    fn into_served(self) -> Option<ServedResource> {
-        let Spec { group, scope, names, versions, conversion } = self.spec;
-        self.status.conditions?.iter().find(|one| one.r#type == "Established" && one.status == "True")?;
-        let storage_version = versions.iter().find(|version| version.storage).map(|version| version.name.clone());
-        let mut versions =
-            Vec::from_iter(versions.into_iter().filter(|version| version.served).map(|version| version.name));
-        sort_versions(&mut versions);
-        let kind = validate(Kind {
-            resource: GroupResource::new(&group, &names.plural),
-            kind: names.kind,
-            singular: names.singular.unwrap_or_default(),
-            namespaced: scope == "Namespaced",
-            versions,
-            same_in_all_versions: conversion.is_none_or(|conversion| conversion.strategy == "None"),
-            short_names: names.short_names.unwrap_or_default(),
-            categories: names.categories.unwrap_or_default(),
-            ..Kind::default()
-        })?;
-        let storage_version = storage_version.filter(|version| kind.versions.contains(version));
-        Some(ServedResource { kind, storage_version, is_custom: true })
     }
 }
 

@@ -53,6 +53,30 @@ pub struct Decoded {
     pub defines: Option<Kind>,
 }
 
+/// The resource that a CRD from an API server defines.
+#[derive(Debug)]
+pub struct Definition {
+    pub kind: Kind,
+    pub storage_version: Option<String>,
+    /// Whether the API server serves the resource.
+    pub is_established: bool,
+}
+
+impl Definition {
+    /// Reads the JSON of a `v1` CRD.
+    pub fn parse(json: &[u8]) -> Option<Definition> {
+        let crd = json::parse(json, 1).ok()?;
+        let storage = crd.get("spec").get("versions").items().iter().find(|version| version.get("storage").is_true());
+        let conditions = crd.get("status").get("conditions").items();
+        let established = conditions.iter().find(|condition| condition.get("type").str() == "Established");
+        Some(Definition {
+            kind: convert::defined_kind(&crd)?,
+            storage_version: storage.map(|version| version.get("name").str().to_owned()),
+            is_established: established.is_some_and(|condition| condition.get("status").str() == "True"),
+        })
+    }
+}
+
 /// Decodes and redacts objects.
 #[derive(Debug)]
 pub struct Decoder {

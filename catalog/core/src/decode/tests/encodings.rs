@@ -147,3 +147,18 @@ fn v1beta1_crd_without_versions_list_is_converted_to_v1() {
     let kind = decoded.defines.unwrap();
     assert_eq!((&*kind.singular, kind.namespaced, kind.same_in_all_versions), ("widget", false, true));
 }
+
+#[test]
+fn definition_has_the_served_versions_and_is_established_only_by_its_condition() {
+    let versions =
+        json!([{"name": "v1", "served": true, "storage": true}, {"name": "v2", "served": true}, {"name": "v3"}]);
+    let spec = json!({"group": "example.com", "names": {"plural": "widgets", "kind": "Widget"}, "versions": versions});
+    for (status, expected) in [("True", true), ("False", false)] {
+        let conditions =
+            json!([{"type": "NamesAccepted", "status": "True"}, {"type": "Established", "status": status}]);
+        let crd = json!({"spec": spec, "status": {"conditions": conditions}}).to_string();
+        let definition = Definition::parse(crd.as_bytes()).unwrap();
+        assert_eq!(definition.kind.versions, ["v2", "v1"]);
+        assert_eq!((definition.storage_version.as_deref(), definition.is_established), (Some("v1"), expected));
+    }
+}
