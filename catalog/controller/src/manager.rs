@@ -10,14 +10,16 @@ use std::time::Duration;
 
 use common_runtime::{Shutdown, retry};
 use etcd_sync_catalog_core::feed::Source;
+use etcd_sync_catalog_policy::FailureLog;
 use futures_util::{Stream, StreamExt};
 use kube::api::{ApiResource, DynamicObject};
+use kube::runtime::WatchStreamExt;
+use kube::runtime::reflector::store::Writer;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, ResourceExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
-use tracing::{info, warn};
 
 use crate::cluster::{self, DesiredCluster, Shared};
 
@@ -98,23 +100,27 @@ fn desired(clusters: Option<&Objects>, lists: Option<&Objects>, name: &str) -> O
 
 /// Yields all objects of a resource after each complete list and each change. Objects that are being deleted are omitted.
 fn objects(local: &kube::Client, resource: ApiResource) -> impl Stream<Item = Objects> + use<> {
+    let mut log = FailureLog::new(&resource);
     let events = watcher::watcher(Api::<DynamicObject>::all_with(local.clone(), &resource), watcher::Config::default());
-    let mut current = Objects::new();
-    let mut listed = Objects::new();
-    let mut logged = None;
-    events.filter_map(move |event| {
-        let is_failure = event.is_err();
-        let is_update = match event {
-            Ok(event) => {
-                logged.take_if(|_| !matches!(event, Event::Init));
-                apply(event, &mut current, &mut listed)
+    let events = events.modify(|object| {
+        object.metadata.managed_fields = None;
+        object.metadata.annotations = None;
+    });
+    let writer = Writer::new(resource);
+    let store = writer.as_reader();
+    events.reflect(writer).filter_map(move |event| {
+        let update = match &event {
+            Ok(Event::Init | Event::InitApply(_)) => None,
+            Ok(_) => {
+                let live = store.state().into_iter().filter(|object| object.metadata.deletion_timestamp.is_none());
+                Some(Objects::from_iter(live.map(|object| (object.name_any(), object))))
             }
             Err(error) => {
-                log(&resource.plural, &error, &mut logged);
-                false
+                log.record(error);
+                None
             }
         };
-        let update = is_update.then(|| current.clone());
+        let is_failure = event.is_err();
         async move {
             if is_failure {
                 sleep(retry::jitter(RETRY_PAUSE)).await;
@@ -122,41 +128,4 @@ fn objects(local: &kube::Client, resource: ApiResource) -> impl Stream<Item = Ob
             update
         }
     })
-}
-
-/// Applies a watch event. Returns whether `current` was updated; a relist accumulates in `listed` until it completes.
-fn apply(event: Event<DynamicObject>, current: &mut Objects, listed: &mut Objects) -> bool {
-    let put = |objects: &mut Objects, mut object: DynamicObject| {
-        object.metadata.managed_fields = None;
-        object.metadata.annotations = None;
-        match object.metadata.deletion_timestamp {
-            Some(_) => objects.remove(&object.name_any()),
-            None => objects.insert(object.name_any(), Arc::new(object)),
-        };
-    };
-    let is_update = !matches!(event, Event::Init | Event::InitApply(_));
-    match event {
-        Event::Init => listed.clear(),
-        Event::InitApply(object) => put(listed, object),
-        Event::InitDone => *current = std::mem::take(listed),
-        Event::Apply(object) => put(current, object),
-        Event::Delete(object) => drop(current.remove(&object.name_any())),
-    }
-    is_update
-}
-
-fn log(plural: &str, error: &watcher::Error, logged: &mut Option<String>) {
-    use watcher::Error::{InitialListFailed, WatchError, WatchStartFailed};
-    let text = error.to_string();
-    match error {
-        _ if logged.as_ref() == Some(&text) => {}
-        WatchError(status) if status.code == 410 => {}
-        InitialListFailed(kube::Error::Api(status)) | WatchStartFailed(kube::Error::Api(status))
-            if status.code == 404 =>
-        {
-            info!("waiting for the CRD {plural}.cluster.clusterpedia.io to be installed");
-        }
-        _ => warn!("cannot watch {plural} in the local cluster: {text}"),
-    }
-    *logged = Some(text);
 }

@@ -29,3 +29,4 @@ mod watches;
 
 pub use api::{PolicySpec, lifecycles, pedia_clusters, policies};
 pub use controller::run;
+pub use watches::FailureLog;
