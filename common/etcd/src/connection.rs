@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use common_net::{Io, Proxy, tcp};
@@ -16,7 +16,6 @@ use common_runtime::lock;
 use http::uri::PathAndQuery;
 use http::{Extensions, Uri};
 use hyper_util::rt::TokioIo;
-use rustls::AlertDescription;
 use tokio::net::lookup_host;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
@@ -34,7 +33,7 @@ use crate::endpoint::Address;
 use crate::error::Error;
 use crate::fault::{ConnectError, Fault};
 use crate::handshake::{TlsCause, TlsFailure};
-use crate::observed_stream::ObservedStream;
+use crate::observed_stream::{ConnectionDetails, ObservedStream};
 use crate::timeouts::ReceivedBytes;
 use crate::tls::CertificateFlaw;
 use crate::{MAX_RESPONSE_BYTES, tls};
@@ -127,19 +126,6 @@ pub(crate) struct Connection {
 struct ConnectionTimes {
     used: Instant,
     files_checked: Instant,
-}
-
-#[derive(Default)]
-pub(crate) struct ConnectionDetails {
-    connect_attempted: AtomicBool,
-    peer: OnceLock<SocketAddr>,
-    /// Hash of the certificate files that the connection was made with.
-    fingerprint: OnceLock<u64>,
-    /// The TLS alert the server ended the connection with.
-    pub alert: OnceLock<AlertDescription>,
-    /// A defect for which the server may reject the client certificate.
-    flaw: OnceLock<CertificateFlaw>,
-    pub received: ReceivedBytes,
 }
 
 impl Connection {

@@ -5,7 +5,8 @@ use std::io;
 use common_net::Io;
 use tokio::io::AsyncWriteExt;
 
-use crate::connection::{ConnectionDetails, DialConfig, connect};
+use crate::connection::{DialConfig, connect};
+use crate::observed_stream::ConnectionDetails;
 
 /// Sends a GET request on a new connection, and returns the response with its status line and headers. A response to
 /// HTTP/1.0 has no chunks, and ends with the connection.

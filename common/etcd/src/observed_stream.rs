@@ -4,14 +4,31 @@
 //! arrives in place of the first response, and the waiting request sees only "cancelled".
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use common_net::tls_error;
+use rustls::AlertDescription;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::connection::ConnectionDetails;
+use crate::timeouts::ReceivedBytes;
+use crate::tls::CertificateFlaw;
+
+#[derive(Default)]
+pub(crate) struct ConnectionDetails {
+    pub connect_attempted: AtomicBool,
+    pub peer: OnceLock<SocketAddr>,
+    /// Hash of the certificate files that the connection was made with.
+    pub fingerprint: OnceLock<u64>,
+    /// The TLS alert the server ended the connection with.
+    pub alert: OnceLock<AlertDescription>,
+    /// A defect for which the server may reject the client certificate.
+    pub flaw: OnceLock<CertificateFlaw>,
+    pub received: ReceivedBytes,
+}
 
 /// A stream that adds the received bytes and the first fatal alert to the details of its connection.
 pub(crate) struct ObservedStream<S> {
@@ -81,8 +98,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for ObservedStream<S> {
 #[cfg(test)]
 mod tests {
     use std::task::Waker;
-
-    use rustls::AlertDescription;
 
     use super::*;
 

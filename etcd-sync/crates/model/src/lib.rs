@@ -3,6 +3,7 @@
 //! [`etcd_sync_core::link`], and the plan of a single command is in that command's folder.
 
 pub mod access;
+mod command;
 pub mod compare;
 pub mod damage;
 pub mod direction;

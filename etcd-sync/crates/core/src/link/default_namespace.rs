@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::etcd::kv::{KeyValue, printable};
 use crate::object::encryption::Keyring;
-use crate::scope::pods::ALL_WORKLOADS;
+use crate::scope::content::ALL_WORKLOADS;
 use crate::scope::{Decision, Reason, Scope, content};
 
 pub const DEFAULT_NAMESPACE: &str = "default";

@@ -9,7 +9,6 @@ use crate::object::object_key::{ObjectKey, split_first};
 use crate::object::{self, Header, Owner};
 use crate::scope::directory::{is_cluster_scoped, keys_omit_group};
 use crate::scope::platform::{Membership, PlatformObjects, is_part_of_global};
-use crate::scope::pods::ALL_WORKLOADS;
 use crate::scope::profiles::Profiles;
 use crate::scope::{Decision, Reason, Scope};
 
@@ -20,6 +19,10 @@ pub const CRDS: &str = "apiextensions.k8s.io/customresourcedefinitions/";
 
 /// Directory of namespaces, relative to the Kubernetes prefix.
 pub const NAMESPACES: &str = "namespaces/";
+
+/// Directories of the built-in workloads, whose controllers create dependents.
+pub const ALL_WORKLOADS: [&str; 7] =
+    ["replicasets/", "statefulsets/", "daemonsets/", "controllers/", "jobs/", "deployments/", "cronjobs/"];
 
 /// Label of the APIServices that the API server registers for CRDs and built-in groups.
 /// Source: kube-aggregator/pkg/controllers/autoregister.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::lease_pattern::{PATTERNS_MAX, is_pattern, matches_any};
 use crate::object::object_key::split_first;
 use crate::revision::StandbyRevision;
-use crate::scope::content::NAMESPACES;
+use crate::scope::content::{ALL_WORKLOADS, NAMESPACES};
 use crate::scope::profile::is_namespace_pattern;
 use crate::scope::{Scope, ScopeError};
 
@@ -16,10 +16,6 @@ pub const PODS: &str = "pods/";
 
 /// The directories of the workloads whose controllers create pods.
 pub const WORKLOADS: [&str; 5] = ["replicasets/", "statefulsets/", "daemonsets/", "controllers/", "jobs/"];
-
-/// The [`WORKLOADS`], and the directories of their owners.
-pub const ALL_WORKLOADS: [&str; 7] =
-    ["replicasets/", "statefulsets/", "daemonsets/", "controllers/", "jobs/", "deployments/", "cronjobs/"];
 
 /// The directories of Ingresses and Gateways. Controllers create load balancers, DNS records and certificates for them.
 pub const ROUTES: [&str; 2] = ["ingress/", "gateway.networking.k8s.io/gateways/"];

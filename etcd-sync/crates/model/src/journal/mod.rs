@@ -15,5 +15,6 @@ pub use self::outcome::{Details, LateWrites, Place, StartSummary, StepOutcome, S
 pub use self::plan::{Action, PlannedStep, Replanned, RewindTarget, SkipReason};
 pub use self::position::Loss;
 pub use self::run::{AcceptedRisks, Attempt, Run, State, StepRecord};
-pub use self::step::{Command, REWIND_STEPS, Step};
+pub use self::step::{REWIND_STEPS, Step};
 pub use self::volume_pods::{Pod, PodOwner, VolumePods};
+pub use crate::command::Command;

@@ -7,7 +7,7 @@ use etcd_sync_core::link::state::Phase;
 use super::action::{Action, Choice, Premise, Step, Switched, Task};
 use super::state::{ClusterRole, ClusterState, DirectWrites, LastCheck, OpenRun, PairState, Pause, Source};
 use super::{Advice, Situation};
-use crate::journal::Command;
+use crate::command::Command;
 
 /// Classifies the state of a pair, and lists the operator's options.
 pub fn advise(state: &PairState) -> Advice {

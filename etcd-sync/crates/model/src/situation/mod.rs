@@ -16,7 +16,7 @@ mod wording;
 use etcd_sync_core::link::approval::Topic;
 use etcd_sync_core::link::side::{Side, Sides};
 
-use crate::journal::Command;
+use crate::command::Command;
 
 pub use self::action::{Action, Choice, Premise, Step, Switched, Task};
 pub use self::decide::advise;

@@ -7,7 +7,7 @@ use etcd_sync_core::link::state::{Phase, PrimaryContact};
 use etcd_sync_core::revision::PrimaryRevision;
 
 use super::defect::Defect;
-use crate::journal::Command;
+use crate::command::Command;
 
 /// The maximum age of a contact that counts as current. A leader records one every few seconds.
 const CONTACT_AGE_MAX_MS: u64 = 30_000;

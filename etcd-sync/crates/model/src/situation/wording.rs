@@ -9,7 +9,7 @@ use super::action::{Action, Premise, Step, Switched, Task};
 use super::installation::Installation;
 use super::state::{DirectWrites, LastCheck};
 use super::{Advice, Situation};
-use crate::journal::Command;
+use crate::command::Command;
 
 impl Situation {
     /// A short remedy for a failed check that this situation causes. `None` if it causes none.

@@ -10,8 +10,8 @@ use etcd_sync_core::link::holds::Change;
 use etcd_sync_core::link::ledger::UNKNOWN_ORIGIN;
 use etcd_sync_core::revision::StandbyRevision;
 use etcd_sync_core::scope::Scope;
-use etcd_sync_core::scope::content::{self, Kinds, NAMESPACES};
-use etcd_sync_core::scope::pods::{ALL_WORKLOADS, NamespaceOrigins, NamespacePods, PodRules};
+use etcd_sync_core::scope::content::{self, ALL_WORKLOADS, Kinds, NAMESPACES};
+use etcd_sync_core::scope::pods::{NamespaceOrigins, NamespacePods, PodRules};
 use etcd_sync_core::scope::rules::SYSTEM_NAMESPACES;
 
 use super::holds::commit_each;

@@ -3,7 +3,7 @@
 use etcd_sync_core::link::state::Phase;
 
 use super::*;
-use crate::journal::Command;
+use crate::command::Command;
 
 pub const STREAMING: Option<(Source, Phase)> = Some((Source::Peer, Phase::Streaming));
 

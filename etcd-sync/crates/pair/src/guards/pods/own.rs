@@ -7,8 +7,8 @@ use common_etcd::{Error, Etcd};
 use etcd_sync_core::etcd::kv::KeyValue;
 use etcd_sync_core::link::pods::{UnwantedPod, is_in_blocked_namespace};
 use etcd_sync_core::object::{Header, Owner};
+use etcd_sync_core::scope::content::ALL_WORKLOADS;
 use etcd_sync_core::scope::content::{self, Kinds};
-use etcd_sync_core::scope::pods::ALL_WORKLOADS;
 use futures_util::TryStreamExt;
 
 use super::{KEYS_AT_ONCE, Pods};
