@@ -17,7 +17,8 @@ export async function launch() {
   if (!executablePath) throw new Error("no Chromium: install the package chromium, or name one in CHROMIUM");
   // Its sandbox does not start as root, as in a container.
   const args = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
-  return chromium.launch({ executablePath, args });
+  // Without a graphics card, Chromium would emulate one.
+  return chromium.launch({ executablePath, args: [...args, "--disable-gpu"] });
 }
 
 /**
@@ -51,11 +52,13 @@ export async function watchedPage(context) {
  * @param {string} where for the message
  */
 export async function accessible(page, where) {
-  const session = await page.context().newCDPSession(page);
-  // Not a script element: the page's policy allows none but its own.
-  await session.send("Runtime.evaluate", { expression: axe });
+  if (!(await page.evaluate(() => "axe" in window))) {
+    const session = await page.context().newCDPSession(page);
+    // Not a script element: the page's policy allows none but its own.
+    await session.send("Runtime.evaluate", { expression: axe });
+    await session.detach();
+  }
   const { violations } = await page.evaluate(() => window.axe.run(document, { resultTypes: ["violations"] }));
-  await session.detach();
   const grave = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
   const told = grave.map(({ impact, id, help, nodes }) =>
     `${impact} ${id}: ${help}\n${nodes.slice(0, 5).map((node) => `    ${node.target.join(" ")}`).join("\n")}`);

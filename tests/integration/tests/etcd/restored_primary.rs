@@ -234,9 +234,11 @@ async fn restore_is_detected_despite_identical_last_deletion() -> Result<()> {
     let daemon = fixture.synchronize_more().await?;
     let deleted_at = primary.delete(to_delete).await?;
     fixture.link.await_equal(WAIT_TIMEOUT).await?;
-    await_until("the last keys are on record", WAIT_TIMEOUT, || async {
-        let record = fixture.history_record().await?;
-        Ok((record.revision < PrimaryRevision(deleted_at)).then(|| "older ones".to_owned()))
+    // The record is only a sample, so it need not change with the last writes.
+    await_until("a change after the backup is on record", WAIT_TIMEOUT, || async {
+        let changed = fixture.history_record().await?.changed;
+        let has_newer = changed.iter().any(|sample| sample.revision > PrimaryRevision(restored_at));
+        Ok((!has_newer).then(|| "only older ones".to_owned()))
     })
     .await?;
     ensure!(daemon.terminate(WAIT_TIMEOUT).await?.success());
