@@ -56,7 +56,8 @@ async fn resource_table_matches_all_releases() -> Result<()> {
 
 This generated table shows whether each built-in kind is synchronized with the default [scope](../scope.md). A test
 creates one object of each kind through a real API server and synchronizes it. Single objects may still be filtered by
-name or content. Volumes, Jobs and CronJobs [wait for the promotion](../concepts.md#waiting-objects).
+name or content. Some kinds [wait for the promotion](../concepts.md#waiting-objects).
+The [cluster-local policy](scope.md#the-cluster-local-policy) explains what belongs to one cluster.
 
 | resource | Kubernetes | synchronized | why |
 |---|---|---|---|
@@ -112,7 +113,8 @@ async fn sync_outcomes(version: KubernetesVersion) -> Result<BTreeMap<String, (b
                 synchronized == (standby_keys.contains(&key) || waits),
                 "{key}: {explained}, and the standby has another answer"
             );
-            outcomes.insert(resource, (synchronized, reason.to_owned()));
+            let without_explanation = reason.split_once(": ").map_or(reason, |(reason, _)| reason);
+            outcomes.insert(resource, (synchronized, without_explanation.to_owned()));
         }
         let report = pair.check(&["--deep"]).await?;
         ensure!(report["missed"] == 0 && report["mismatched"] == 0, "{report}");
