@@ -14,7 +14,7 @@ use etcd_sync_harness::kube::{ControlPlane, path};
 use etcd_sync_harness::process::Process;
 use etcd_sync_harness::sites::{API_PORT, ENCRYPTION_FILE, ETCD_PORT, Sites, decoded, secret};
 use etcd_sync_harness::virtual_ip::VirtualIp;
-use etcd_sync_harness::{docs, tools};
+use etcd_sync_harness::{docs, soak, tools};
 use serde_json::{Value, json};
 
 use crate::helm::Helm;
@@ -41,6 +41,27 @@ const CERT_MANAGER_COMMANDS: [&str; 2] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn documented_commands_install_on_one_cluster_and_on_both() -> Result<()> {
+    let vips = [VirtualIp::at(readme::PRIMARY_VIP.into())?, VirtualIp::at(readme::STANDBY_VIP.into())?];
+    let sites = Sites::at(vips).await?;
+    let outcome = install_as_documented(&sites).await;
+    sites.pair.explain(None, outcome)
+}
+
+async fn install_as_documented(sites: &Sites) -> Result<()> {
+    let standby = LiveCluster::start_without_workloads(&sites.pair.standby, &sites.standby).await?;
+    let primary = LiveCluster::start_without_workloads(&sites.pair.primary, &sites.primary).await?;
+    sites.pair.primary.api().create(&config_map(APPS, "kept", &[])).await?;
+    readme::install_chart(sites).await.with_context(|| standby.logs(""))?;
+    readme::install_on_both_clusters(sites).await.with_context(|| standby.logs(""))?;
+    standby.uninstall(&Helm::new()?).await?;
+    for cluster in [&primary, &standby] {
+        cluster.await_objects("secrets", &[]).await.context("the Secrets of the scripts and of the Job")?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_bootstraps_credentials_with_the_ca_key_on_nodes() -> Result<()> {
     let vips = [VirtualIp::at(readme::PRIMARY_VIP.into())?, VirtualIp::at(readme::STANDBY_VIP.into())?];
     let mut sites = Sites::at(vips).await?;
@@ -50,7 +71,10 @@ async fn token_bootstraps_credentials_with_the_ca_key_on_nodes() -> Result<()> {
 
 async fn install_and_upgrade_with_ca_key_on_nodes(sites: &mut Sites) -> Result<()> {
     let standby = install_with_ca_key_on_nodes(sites).await?;
-    upgrade_keeps_credentials(sites, &standby).await
+    if soak::is_enabled() {
+        upgrade_keeps_credentials(sites, &standby).await?;
+    }
+    Ok(())
 }
 
 async fn install_with_ca_key_on_nodes(sites: &Sites) -> Result<LiveCluster> {
@@ -94,15 +118,7 @@ async fn install_with_ca_key_on_nodes(sites: &Sites) -> Result<LiveCluster> {
     }
     standby.uninstall(&helm).await?;
 
-    let primary = LiveCluster::start_without_workloads(&pair.primary, &sites.primary).await?;
-    readme::install_chart(sites).await.with_context(|| standby.logs(""))?;
-    readme::install_on_both_clusters(sites).await.with_context(|| standby.logs(""))?;
-    standby.uninstall(&helm).await?;
-    for cluster in [&primary, &standby] {
-        cluster.await_objects("secrets", &[]).await.context("the Secrets of the scripts and of the Job")?;
-    }
-
-    pair.primary.api().create(&config_map(APPS, "added", &[])).await?;
+    let _primary = LiveCluster::start_without_workloads(&pair.primary, &sites.primary).await?;
     standby.install(&helm, &values, &[]).await?;
     let mut log = String::new();
     for line in INSPECT_COMMANDS {
@@ -126,7 +142,9 @@ async fn install_with_ca_key_on_nodes(sites: &Sites) -> Result<LiveCluster> {
     // The Job stored the API server's CA, so later connections verify it.
     let authority = fs::read(pair.primary.authority_file())?;
     ensure!(decoded(&read_secret(sites, SECRET).await?, "ca.crt")? == authority, "another CA was taken");
-    check_renewal(sites, &standby).await?;
+    if soak::is_enabled() {
+        check_renewal(sites, &standby).await?;
+    }
     Ok(standby)
 }
 

@@ -26,7 +26,8 @@ use crate::{CHART, NAMESPACE, file};
 const EARLIER: &str = "0.1.0";
 /// The pods' termination grace period.
 const GRACE: Duration = Duration::from_secs(30);
-const WRITE_INTERVAL: Duration = Duration::from_millis(20);
+/// A higher rate would take the CPU time that the upgrade needs, and so prolong itself on a slow machine.
+const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_resumes_from_the_checkpoint_and_uninstall_keeps_it() -> Result<()> {

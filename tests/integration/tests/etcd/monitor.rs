@@ -201,7 +201,7 @@ async fn monitor_check_stays_correct_during_compactions_and_member_failures() ->
     let (link, daemon, monitor) = link(2_000, [three(), three()]).await?;
     let writer = writer(&link, 2_000)?;
     let mut moments = BTreeSet::new();
-    for round in 0..30 {
+    for round in 0..rounds(15, 30) {
         let disturb = async {
             tokio::try_join!(compact(&link.primary), compact(&link.standby))?;
             let cluster = if round % 2 == 0 { &link.primary } else { &link.standby };

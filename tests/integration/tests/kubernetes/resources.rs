@@ -25,7 +25,7 @@ async fn resource_table_matches_the_default_release() -> Result<()> {
         let cells: Vec<&str> = line.strip_prefix("| `")?.strip_suffix(" |")?.splitn(4, " | ").collect();
         let [resource, versions, synchronized, reason] = cells[..] else { return None };
         let row = (resource.trim_end_matches('`').to_owned(), (synchronized == "yes", reason.to_owned()));
-        versions.contains(version.line()).then_some(row)
+        (versions == "all" || versions.contains(version.line())).then_some(row)
     });
     let documented: BTreeMap<String, (bool, String)> = rows.collect();
     ensure!(documented.len() > 60, "docs/reference/resources.md has only {} kinds", documented.len());
@@ -41,9 +41,8 @@ async fn resource_table_matches_the_default_release() -> Result<()> {
 #[ignore = "runs in make soak"]
 async fn resource_table_matches_all_releases() -> Result<()> {
     let mut rows: BTreeMap<String, Row> = BTreeMap::new();
-    for version in
-        [KubernetesVersion::V1_31, KubernetesVersion::V1_34, KubernetesVersion::V1_36, KubernetesVersion::V1_37]
-    {
+    let all = [KubernetesVersion::V1_31, KubernetesVersion::V1_34, KubernetesVersion::V1_36, KubernetesVersion::V1_37];
+    for version in all {
         for (resource, (synchronized, reason)) in sync_outcomes(version).await.with_context(|| version.line())? {
             let row = rows.entry(resource.clone()).or_insert_with(|| (BTreeSet::new(), synchronized, reason.clone()));
             ensure!((row.1, &row.2) == (synchronized, &reason), "{resource}: another verdict in {}", version.line());
@@ -58,13 +57,14 @@ This generated table shows whether each built-in kind is synchronized with the d
 creates one object of each kind through a real API server and synchronizes it. Single objects may still be filtered by
 name or content. Some kinds [wait for the promotion](../concepts.md#waiting-objects).
 The [cluster-local policy](scope.md#the-cluster-local-policy) explains what belongs to one cluster.
+*All* means Kubernetes 1.31, 1.34, 1.36 and 1.37.
 
 | resource | Kubernetes | synchronized | why |
 |---|---|---|---|
 "
     .to_owned();
     for (resource, (versions, synchronized, reason)) in rows {
-        let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
+        let versions = if versions.len() == all.len() { "all".to_owned() } else { Vec::from_iter(versions).join(", ") };
         page += &format!("| `{resource}` | {versions} | {} | {reason} |\n", if synchronized { "yes" } else { "no" });
     }
     let path = docs::page("reference/resources.md");
