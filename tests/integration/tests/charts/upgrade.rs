@@ -14,8 +14,8 @@ use etcd_sync_harness::exact::WAIT_TIMEOUT;
 use etcd_sync_harness::kube::Api;
 use etcd_sync_harness::kube::objects::{APPS, config_map};
 use etcd_sync_harness::link::await_ready;
-use etcd_sync_harness::ports;
 use etcd_sync_harness::sites::{Sites, secret};
+use etcd_sync_harness::{ports, soak};
 use serde_json::{Value, json};
 
 use crate::helm::{Helm, succeeded, validation_flags};
@@ -26,8 +26,6 @@ use crate::{CHART, NAMESPACE, file};
 const EARLIER: &str = "0.1.0";
 /// The pods' termination grace period.
 const GRACE: Duration = Duration::from_secs(30);
-/// A higher rate would take the CPU time that the upgrade needs, and so prolong itself on a slow machine.
-const WRITE_INTERVAL: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_resumes_from_the_checkpoint_and_uninstall_keeps_it() -> Result<()> {
@@ -227,7 +225,9 @@ async fn try_helm_with_bootstrap(
 
 /// Creates ConfigMaps until `stop` is set, and returns their number.
 async fn keep_writing(api: &Api, stop: &AtomicBool) -> Result<usize> {
-    let (mut written, mut ticks) = (0, tokio::time::interval(WRITE_INTERVAL));
+    // On a busy machine, the long form's rate takes the CPU time that the upgrade needs.
+    let interval = Duration::from_millis(if soak::is_enabled() { 20 } else { 200 });
+    let (mut written, mut ticks) = (0, tokio::time::interval(interval));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     while !stop.load(Ordering::Relaxed) {
         api.create(&config_map(APPS, &format!("during-{written}"), &[])).await?;
