@@ -124,16 +124,19 @@ async fn measure_traffic_costs(args: &Args, items: &[(Bytes, Bytes)], flags: &[&
     let proxy = slow_link_to(&link.primary).await?;
     let daemon = args.start_daemon(&url(&proxy), &link.standby, flags)?;
     daemon.wait_line("Start Sync update", WAIT).await?;
-    let monitor = start_monitor(&link.flags_over(&[(Side::Primary, &proxy)], flags)).await?;
+    // The monitor has its own proxy, so that the synchronizer's background reads do not count for a check.
+    let monitor_proxy = slow_link_to(&link.primary).await?;
+    let monitor = start_monitor(&link.flags_over(&[(Side::Primary, &monitor_proxy)], flags)).await?;
     let bytes_of_check = async |parameters| {
-        let before = proxy.bytes_forwarded()?;
+        let before = monitor_proxy.bytes_forwarded()?;
         check(&monitor, parameters, 0).await?;
-        anyhow::Ok((proxy.bytes_forwarded()? - before) as f64)
+        anyhow::Ok((monitor_proxy.bytes_forwarded()? - before) as f64)
     };
     let keys = bytes_of_check("&full=1").await?;
     let values = bytes_of_check("&deep=1").await?;
     let check = bytes_of_check("").await?;
-    let before = proxy.bytes_forwarded()?;
+    let bytes_of_both = || anyhow::Ok(proxy.bytes_forwarded()? + monitor_proxy.bytes_forwarded()?);
+    let before = bytes_of_both()?;
     let lag_ms = percentile(&mut steady::lags(&link, changes, 1_000).await?, 50.0);
-    Ok(Costs { change: (proxy.bytes_forwarded()? - before) as f64 / changes.len() as f64, check, keys, values, lag_ms })
+    Ok(Costs { change: (bytes_of_both()? - before) as f64 / changes.len() as f64, check, keys, values, lag_ms })
 }

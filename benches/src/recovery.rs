@@ -128,7 +128,8 @@ impl Round<'_> {
 
         write_history(primary).await?;
         let cluster = format!("--cluster={}", standby.endpoint(0));
-        let flags = [&cluster, "--stop-discarded-command=true", &self.backup("discarded"), &self.journal()];
+        let save_to = format!("--save-to={}", self.folder.join("discarded").display());
+        let flags = [&cluster, "--stop-discarded-command=true", &save_to, &self.journal()];
         self.measure("discard", primary, &flags).await?;
         tokio::try_join!(compact(primary), compact(standby)).map(drop)
     }
